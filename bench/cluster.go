@@ -214,7 +214,8 @@ func (c *cluster) createReader(ctx context.Context, name string, more ...string)
 
 func (c *cluster) createPrincipal(ctx context.Context, name string, grant ...string) (token string, err error) {
 	file := c.path(name + ".token")
-	if _, err := c.nodes[0].cliAs(ctx, "access", append([]string{"principals", "create", name, "--out", file}, grant...)...); err != nil {
+	create := []string{"principals", "create", name, "--out", file, "--change-budget", "none", "--erase-budget", "none"} // the measurements write everybody
+	if _, err := c.nodes[0].cliAs(ctx, "access", append(create, grant...)...); err != nil {
 		return "", err
 	}
 	text, err := os.ReadFile(file)

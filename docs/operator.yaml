@@ -1770,8 +1770,8 @@ components:
         budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on distinct people, such as 100/1m, or the single word none. With access.strict, a grant that reads gets 20000/1h by default." }
         require_actor: { type: boolean, description: "Calls about people need the header Cloakroom-Actor." }
         actor_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Budgets for each actor. They imply require_actor." }
-        erase_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on the distinct people whom it erases, at once or with a delay." }
-        change_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on the distinct stored people whom it changes." }
+        erase_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on the distinct people whom it erases, at once or with a delay. Without any, a new grant that erases gets 100/1h and 500/24h. The single word none sets no limit." }
+        change_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on the distinct stored people whom it changes. Without any, a new grant that writes gets 1000/1h and 5000/24h. The single word none sets no limit." }
         erase_delay: { type: string, description: "How long an erasure by the action schedule-erase can be cancelled: 1s to 365d, by default 7d." }
         warnings: { $ref: "#/components/schemas/GrantWarnings" }
         used:

@@ -24,14 +24,16 @@ func (g *gatewayRig) edit(old, new string) {
 	upuser.WriteText(g.T, g.Home, "gateway.yaml", strings.Replace(text, old, new, 1))
 }
 
-func TestGatewayInitNamesTheUnsafeTokensThatItCreates(t *testing.T) {
+func TestGatewayInitLimitsNewPrincipalsAndAddsNoBudgetToStoredOnes(t *testing.T) {
 	t.Parallel()
 	g := newGatewayRig(t)
-	const command = "gateway init --config gateway.yaml 2>&1"
-	g.as("access", "principals create job --action schedule-erase --all-fields --out job.token")
-	g.as("access", "principals revoke gateway-sign-in")
-	g.contains("the first run", g.as("access", command), "gateway-sign-in.2: the limits of `up --safe` do not apply")
-	g.equal("the second run names it", strings.Contains(g.as("access", command), "--safe"), false)
+	g.equal("a warning of unsafe tokens", strings.Contains(g.as("operator", "health --json"), "unsafe-tokens"), false)
+	for _, name := range []string{"gateway-sign-in", "gateway-session"} {
+		g.contains(name, g.as("access", "principals list | grep '^"+name+" '"), "change 100000/1h")
+	}
+	g.as("access", "principals budget gateway-sign-in --change-budget none")
+	g.as("access", "gateway init --config gateway.yaml")
+	g.contains("the advice", g.as("access", "principals list 2>&1"), "principals update gateway-sign-in --change-budget 100000/1h`")
 }
 
 func TestGatewayInitIsIdempotentAndSyncsPrincipalsWithTheConfig(t *testing.T) {

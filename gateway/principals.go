@@ -70,8 +70,11 @@ func (c *Config) Principals() []Principal {
 				signIn.Fields = union(signIn.Fields, slices.Collect(maps.Keys(p.Fields))...)
 			}
 		}
+		signIn.ChangeBudgets = []string{signin.ChangeBudget}
 		add(roleSignIn, signIn)
-		add(roleSession, own("read", "update"))
+		session := own("read", "update")
+		session.ChangeBudgets = []string{signin.ChangeBudget}
+		add(roleSession, session)
 		if c.SelfErasure == "true" {
 			add(roleErase, client.Grant{Actions: []string{"erase"}, AllFields: true, Purposes: []string{signInPurpose}})
 		}

@@ -154,7 +154,7 @@ func refusalsAreLogged(g *gatewayRig) {
 	}
 }
 
-// docs/operate/gateway.md recommends this budget against the warning unusual-writes.
+// `gateway init` gives the principals such a budget.
 func changeBudgetSurvivesInit(g *gatewayRig) {
 	g.as("access", "principals budget gateway-sign-in --change-budget 100000/1h")
 	g.equal("init changes the principal", strings.Contains(g.as("access", "gateway init --config gateway.yaml"), "gateway-sign-in"), false)

@@ -8,6 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/grants"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
@@ -37,34 +38,73 @@ func resolveBody(fields string, ids ...string) string {
 	return `{"ids":` + quoted(ids) + `,"fields":[` + fields + `]}`
 }
 
+// grantOf returns the grant of a role, for all fields.
+func grantOf(role actions.Role) sysapi.Grant {
+	g := sysapi.Grant{Name: role.Name, AllFields: true}
+	for _, a := range role.Actions {
+		g.Actions = append(g.Actions, string(a))
+	}
+	grants.AddRoleDefaults(&g, &role)
+	return g
+}
+
 func TestEachRoleDoesItsJobAndNoOther(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators, withSearch, withShop)
 		for _, role := range actions.Roles() {
-			g := sysapi.Grant{Name: role.Name, AllFields: true, AllIssuers: role.AllIssuers}
-			for _, a := range role.Actions {
-				g.Actions = append(g.Actions, string(a))
-			}
-			as, id, who := h.createWithApprovals(2, g), h.deposit(ada).ID, newKey()
+			as, id, who := h.createWithApprovals(2, grantOf(role)), h.deposit(ada).ID, newKey()
+			h.callWithRetry("POST", bySource, upsertBody(who, "", "Ada"))
 			if warnings := h.principal(role.Name).Warnings; warnings != nil {
 				t.Errorf("%s: %q", role.Name, warnings)
 			}
 			for _, job := range []struct{ roles, method, path, body string }{
 				{"renderer app mailer", "POST", "/v1/resolve", resolveBody(`"display_name"`, id)},
 				{"renderer app mailer", "POST", "/v1/arrange", `{"ids":["` + id + `"],"field":"display_name"}`},
-				{"app mailer", "GET", "/v1/schema", ""},
+				{"app mailer privacy", "GET", "/v1/schema", ""},
 				{"login app", "POST", bySource, upsertBody(who, "", "Ada")},
-				{"login app", "POST", bySource + "/lookup", sourceMember(issuer, who)},
-				{"login app", "POST", "/v1/search", "{" + hasEmail("ada@example.org") + "}"},
+				{"login app privacy", "POST", bySource + "/lookup", sourceMember(issuer, who)},
+				{"login app privacy", "POST", "/v1/search", "{" + hasEmail("ada@example.org") + "}"},
 				{"login app", "PATCH", "/v1/subjects/" + id, ada},
-				{"app", "GET", "/v1/subjects/" + id, ""},
-				{"app eraser", "DELETE", "/v1/subjects/" + id, ""},
+				{"app privacy", "GET", "/v1/subjects/" + id, ""},
+				{"privacy", "GET", "/v1/subjects/" + id + "/report", ""},
+				{"app eraser privacy", "POST", "/v1/subjects/" + id + "/erasure", ""},
+				{"privacy", "DELETE", "/v1/subjects/" + id + "/erasure", ""},
+				{"eraser privacy", "DELETE", "/v1/subjects/" + id, ""},
 			} {
 				if a := h.callWithRetry(job.method, job.path, job.body, as...); (a.status < 300) != strings.Contains(job.roles, role.Name) || a.status >= 300 && a.status != 403 {
 					t.Errorf("%s: %s %s: %d %s", role.Name, job.method, job.path, a.status, a.body)
 				}
 			}
 		}
+	})
+}
+
+func TestOnlyANewAbilityToEraseOrWriteGetsTheDefaultBudgets(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withOperators)
+		want := func(name, erasures, changes string) {
+			t.Helper()
+			p := h.principal(name)
+			if strings.Join(p.EraseBudgets, " ") != erasures || strings.Join(p.ChangeBudgets, " ") != changes {
+				t.Errorf("%s erases %q and changes %q, want %q and %q", name, p.EraseBudgets, p.ChangeBudgets, erasures, changes)
+			}
+		}
+		none, writer := []string{"none"}, []string{"read", "update", "erase"}
+		h.createWithApprovals(2, sysapi.Grant{Name: "plain", Actions: writer, AllFields: true})
+		want("plain", "100/1h 500/24h", "1000/1h 5000/24h")
+		h.createWithApprovals(2, sysapi.Grant{Name: "named", Actions: writer, AllFields: true, EraseBudgets: []string{"7/1h"}, ChangeBudgets: none})
+		want("named", "7/1h", "")
+
+		h.createWithApprovals(2, sysapi.Grant{Name: "stored", Actions: writer, AllFields: true, EraseBudgets: none, ChangeBudgets: none})
+		repeat := withTokenHash(sysapi.Grant{Name: "stored", Actions: writer, AllFields: true, IfNotExists: true}, "token-stored")
+		must[sysapi.Asked](t)(h.node.Operators().Ask(t.Context(), "access-1", repeat))
+		h.withApproval(h.updateGrant("stored", sysapi.GrantChange{Add: true, Actions: []string{"deposit", "schedule-erase"}}))
+		want("stored", "", "")
+
+		h.createWithApprovals(2, sysapi.Grant{Name: "reader", Actions: []string{"read"}, AllFields: true})
+		want("reader", "", "")
+		h.withApproval(h.updateGrant("reader", sysapi.GrantChange{Add: true, Actions: []string{"erase"}}))
+		want("reader", "100/1h 500/24h", "")
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
@@ -86,6 +87,28 @@ func (l *testCluster) wantEarlierRestore(want *sysapi.EarlierRestore) {
 	if !reflect.DeepEqual(given.EarlierRestore, want) || !reflect.DeepEqual(status.EarlierRestore, want) {
 		l.t.Errorf("the custodian is told %+v, and the status has %+v; want %+v", given.EarlierRestore, status.EarlierRestore, want)
 	}
+}
+
+func TestTheRolePrivacyIsCreatedAndErasesBeforeARestoreIsAcceptedUnderDualControl(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous", custodians: true, init: func(cfg *node.InitConfig) { cfg.Settings.DualControl = true }})
+		asApp := l.createWithApprovals(1, sysapi.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true})
+		ids := []string{newID(), newID()}
+		for _, id := range ids {
+			l.callWithRetry("PUT", "/v1/subjects/"+id, ada, asApp...).want(t, 201, "")
+		}
+		r := l.restore(takeBackup(t, l.node, full))
+
+		role, _ := actions.RoleNamed("privacy")
+		g := grantOf(role)
+		g.EraseBudgets = []string{"1/24h"} // repeated erasures do not count
+		asPrivacy := r.createWithApprovals(2, g)
+		for _, id := range ids {
+			if got := r.callWithRetry("DELETE", "/v1/subjects/"+id, "", asPrivacy...).want(t, 200, "").body; strings.Contains(got, "unknown") {
+				t.Errorf("got %s", got)
+			}
+		}
+	})
 }
 
 func TestARepeatedErasureSaysThatItFoundNobody(t *testing.T) {

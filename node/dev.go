@@ -1,12 +1,9 @@
 package node
 
 import (
-	"errors"
-	"slices"
 	"time"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/actions"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/node/audit"
 )
@@ -45,15 +42,5 @@ func defaultSchema() []directory.Field {
 	}
 }
 
-// LimitToSafeApp gives p the grant of the application of `cloakroom up --safe`, with those budgets for erasures and changes.
-// It keeps p's budgets for reads.
-func (p *Principal) LimitToSafeApp(erasures, changes []string) error {
-	g := appRole(p.Grant.Budgets).grant
-	g.Actions = slices.Clone(g.Actions)
-	g.Actions[slices.Index(g.Actions, actions.Erase)] = actions.ScheduleErase
-	var errs [2]error
-	g.EraseBudgets, errs[0] = directory.ParseBudgets(erasures)
-	g.ChangeBudgets, errs[1] = directory.ParseBudgets(changes)
-	p.Grant = g
-	return errors.Join(errs[:]...)
-}
+// LimitToSafeApp gives p the grant of the application of `cloakroom up`. It keeps p's budgets for reads.
+func (p *Principal) LimitToSafeApp() { p.Grant = appRole(p.Grant.Budgets).grant }

@@ -11,6 +11,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/grants"
 	"cloakroom/node/folder"
 	"cloakroom/securemem"
 	"cloakroom/securemem/recovery"
@@ -37,6 +38,8 @@ type InitConfig struct {
 	// AppBudgets, such as 100/1m, add the principal "app" with the role app and these budgets.
 	// It needs SinglePerson, because nobody approves it.
 	AppBudgets []string
+	// UnsafeApp lets that principal erase at once, and gives it no budgets for erasures and changes.
+	UnsafeApp bool
 	// Operator, Access and Auditor are the age recipients of those roles' bearer tokens. The token of
 	// a role without a recipient goes to a custodian, who passes it on. Settings.DualControl refuses that.
 	Operator, Auditor string
@@ -287,8 +290,8 @@ func rolesOf(singlePerson bool, custodians int) []role {
 	grant := func(actions ...directory.Action) directory.Grant {
 		return directory.Grant{Actions: actions, Form: directory.FormMasked}
 	}
-	auditor := grant(directory.Audit, directory.SchemaRead, directory.SchemaWrite, directory.Erase, directory.Status)
-	auditor.AllFields, auditor.AllDomains, auditor.AllIssuers = true, true, true
+	auditor := grant(directory.Audit, directory.SchemaRead, directory.SchemaWrite, directory.Status)
+	auditor.AllFields, auditor.AllDomains = true, true
 	roles := []role{{"operator", grant(directory.Operate, directory.Status, directory.Metrics)}}
 	if singlePerson {
 		return append(roles, role{"access", grant(directory.Access)}, role{"auditor", auditor})
@@ -309,16 +312,25 @@ func (p *initPlan) addApp() error {
 		return errors.New("the principal app needs a second person's approval: create it when the cluster runs")
 	}
 	budgets, err := directory.ParseBudgets(p.cfg.AppBudgets)
-	p.roles = append(p.roles, appRole(budgets))
+	app := appRole(budgets)
+	if g := &app.grant; p.cfg.UnsafeApp {
+		g.Actions[slices.Index(g.Actions, actions.ScheduleErase)] = actions.Erase
+		g.EraseBudgets = nil
+		g.ChangeBudgets = nil
+	}
+	p.roles = append(p.roles, app)
 	return err
 }
 
-// appRole returns the principal of an application.
+// appRole returns the principal of an application, with those budgets for reads and the default ones for writes.
 func appRole(budgets []directory.Budget) role {
 	app, _ := actions.RoleNamed("app")
+	erasures, _ := directory.ParseBudgets(grants.DefaultEraseBudgets()) // the defaults are well-formed
+	changes, _ := directory.ParseBudgets(grants.DefaultChangeBudgets())
 	return role{app.Name, directory.Grant{
 		Actions: app.Actions, AllFields: app.AllFields, AllIssuers: app.AllIssuers,
-		Form: directory.FormPlain, Domains: []cloakroom.Domain{cloakroom.DefaultDomain}, Budgets: budgets,
+		Form: directory.FormPlain, Domains: []cloakroom.Domain{cloakroom.DefaultDomain},
+		Budgets: budgets, EraseBudgets: erasures, ChangeBudgets: changes,
 	}}
 }
 

@@ -71,7 +71,7 @@ type day struct {
 	model
 	random               *rand.Rand
 	node                 *upuser.Program
-	app, script, auditor *client.Client
+	app, script, privacy *client.Client
 	began                time.Time
 	restored             bool
 	recent               *customer // whom the last step concerned
@@ -84,6 +84,7 @@ func newDay(t *testing.T, seed int) *day {
 	d.start("--schema", upuser.WriteText(t, d.Home, "schema.yaml", daySchema))
 	d.Shell("cloakroom nodes ca > ca.pem")
 	d.command("access", "", "principals", "create", "script", "--like", "app", "--out", d.token("script"))
+	d.command("access", "", "principals", "create", "privacy", "--role", "privacy", "--out", d.token("privacy"))
 	d.connect()
 	return d
 }
@@ -102,7 +103,7 @@ func (d *day) connect() {
 		d.Cleanup(c.Close)
 		return c
 	}
-	d.app, d.script, d.auditor = connect("app"), connect("script"), connect("auditor")
+	d.app, d.script, d.privacy = connect("app"), connect("script"), connect("privacy")
 }
 
 func (d *day) try(who, stdin string, args ...string) (code int, stdout, stderr string) {
@@ -323,7 +324,7 @@ func (d *day) visit(c *customer) {
 func (d *day) leave(a *account) {
 	var err error
 	if a.erased = d.oneIn(2); a.erased {
-		_, err = d.auditor.Erase(d.Context(), a.id)
+		_, err = d.privacy.Erase(d.Context(), a.id)
 	} else {
 		_, err = d.app.ScheduleErasure(d.Context(), a.id, "")
 	}

@@ -89,7 +89,7 @@ func TestThreeMemoryOnlyNodesFollowTheirPage(t *testing.T) {
 	kept, erased := m.deposit(), m.deposit()
 	m.Shell("cloakroom backup save " + m.backups + asOperator)
 	must(t, syscall.Kill(m.saver(m.nodes["n1"]), syscall.SIGSTOP)) // no backup has the erasure
-	m.Shell("cloakroom erase --yes " + erased + asAuditor)
+	m.Shell("cloakroom erase --yes " + erased + m.asPrivacy())
 	m.cutAllPower()
 	m.startAgain()
 	m.resolves(kept, "")

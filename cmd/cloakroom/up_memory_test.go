@@ -102,7 +102,7 @@ func TestAMemoryOnlyNodeComesBackFromItsBackups(t *testing.T) {
 	u.awaitBackup("backups", 2004)
 	must(t, syscall.Kill(u.saver(p), syscall.SIGSTOP)) // no backup has what follows
 	lost := u.deposit()
-	u.Shell("cloakroom erase --yes " + erased + asAuditor + "; cloakroom erase --schedule --yes " + leaving)
+	u.Shell("cloakroom erase --yes " + erased + u.asPrivacy() + "; cloakroom erase --schedule --yes " + leaving)
 	u.Shell(`curl -fsS -X PATCH -H "Authorization: Bearer $(cat eraser.token)" -H 'Content-Type: application/json' ` +
 		`$CLOAKROOM_ADDR/v1/subjects/` + cleared + ` -d '{"fields":{"email":null,"display_name":"Ada"}}'`)
 	u.cutPower(p)
@@ -252,7 +252,7 @@ func TestAMemoryOnlyNodeIsRefilledAtSignIn(t *testing.T) {
 	bash(page[3])
 	wantSignIn(grace, "201")
 	erased := u.deposit()
-	u.Shell("cloakroom erase --yes " + erased + asAuditor)
+	u.Shell("cloakroom erase --yes " + erased + u.asPrivacy())
 	for restart := range 2 {
 		p.End(syscall.SIGKILL)
 		u.wantNoRecords("Lovelace", 1<<20)

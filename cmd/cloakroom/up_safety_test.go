@@ -71,34 +71,6 @@ func TestUpSavesNoScheduleThatItHasGuessed(t *testing.T) {
 	u.saver(p)
 }
 
-// followUnsafe checks that `health` gives the advice for exactly these tokens, and for none after the remedy.
-func (u *upUser) followUnsafe(advice, tokens, remedy string) {
-	u.Helper()
-	const health = "cloakroom health --token-file 'my shop/operator.token'"
-	u.wantOutput(health, "the cluster is well", "without a budget: "+tokens+": ", advice)
-	if got := u.Shell(remedy + "; " + health); strings.Contains(got, "without a budget") {
-		u.Errorf("after %s: got %s", remedy, got)
-	}
-}
-
-func TestHealthNamesPrincipalsThatCanDestroyDataDespiteTheSafeFlag(t *testing.T) {
-	t.Parallel()
-	u := newUpUser(t)
-	u.Up("--safe", "--backup-to", "none")
-	const principals = "cloakroom --token-file 'my shop/access.token' principals "
-	u.wantOutput(principals+"create cleanup --role app --out cleanup.token 2>&1", "for good", "--like app")
-	u.wantOutput(principals+"suspend cleanup; "+principals+"resume cleanup 2>&1", "for good")
-	u.followUnsafe("limit each with the command that", "cleanup", principals+"$("+principals+"list 2>&1 | grep -o 'update cleanup [^`]*')")
-	u.wantOutput(principals+"list | grep ^cleanup", "deposit", "schedule-erase")
-	u.Shell(principals + "create job --like app --out job.token; " + principals + "revoke cleanup")
-	u.wantOutput("cloakroom erase --yes --token-file job.token "+u.deposit()+" 2>&1 || true", "only with a delay")
-
-	u.wantOutput(principals+"revoke job; "+principals+"update app --add --action erase 2>&1", "for good")
-	u.followUnsafe("limit each with the command that", "app", principals+"update app --action update,schedule-erase")
-	u.wantOutput(principals+"update auditor --add --action update 2>&1", "for good")
-	u.followUnsafe("limit each with the command that", "auditor", principals+"update auditor --action audit,erase")
-}
-
 func TestASafeNodeSavesAndIsRestoredFromBeforeAMistake(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it waits for several backups")
@@ -127,7 +99,7 @@ func TestASafeNodeSavesAndIsRestoredFromBeforeAMistake(t *testing.T) {
 	p = u.Up()
 	u.Await(p, "may not be mounted")
 	before := time.Now().Format(time.RFC3339Nano)
-	u.Shell(`echo '{"email":"oops@example.org"}' | cloakroom deposit --id ` + ada + "; cloakroom erase --token-file 'my shop/auditor.token' " + erased)
+	u.Shell(`echo '{"email":"oops@example.org"}' | cloakroom deposit --id ` + ada + "; cloakroom erase " + erased + u.asPrivacy())
 	u.Shell("rmdir backups; mv disk backups")
 	upuser.Until(t, "a backup is spared", func() bool { return len(u.inBackups(".spared")) > 0 })
 	p.End(syscall.SIGKILL)

@@ -45,7 +45,7 @@ func (u *upUser) withTwoShards() *upUser { return u.withAppBudgets(upcmd.AppBudg
 
 // withAppBudgets is withTwoShards with other budgets. Without any, the cluster has no principal app.
 func (u *upUser) withAppBudgets(budgets ...string) *upUser {
-	cfg := node.InitConfig{Folder: filepath.Join(u.Dir, "data"), Name: "n1", Shards: 2, SinglePerson: true, AppBudgets: budgets}
+	cfg := node.InitConfig{Folder: filepath.Join(u.Dir, "data"), Name: "n1", Shards: 2, SinglePerson: true, AppBudgets: budgets, UnsafeApp: true}
 	cfg.Memory.Lock, cfg.KeepDumpable = securemem.LockOff, true
 	must(u.T, os.Mkdir(u.Dir, 0o700))
 	made, err := node.Init(cfg)

@@ -7,19 +7,35 @@ import "slices"
 type Role struct {
 	Name    string
 	Actions []Action
-	// AllFields and AllIssuers are the defaults for a grant that names no fields or issuers.
-	AllFields, AllIssuers bool
-	Help                  string
+	Help    string
+
+	// The defaults for a grant that names no fields, issuers, domains, purposes or budgets.
+	AllFields, AllIssuers, AllDomains, AnyPurpose bool
+	Budgets, EraseBudgets                         []string
 }
 
 // Roles returns all roles.
 func Roles() []Role {
 	return []Role{
-		{"renderer", []Action{Resolve, Events, Delegate}, false, false, "shows names on pages, and may cache them"},
-		{"login", []Action{Deposit, Update, Search, Delegate}, true, true, "signs people up, and finds them at login"},
-		{"app", []Action{Deposit, Update, Resolve, Read, Search, Erase, SchemaRead, Events, Delegate}, true, true, "does all that one application needs"},
-		{"mailer", []Action{Resolve, SchemaRead}, false, false, "reads addresses for a mailing or an export"},
-		{"eraser", []Action{Erase}, true, false, "deletes accounts, and reads nothing"},
+		{Name: "renderer", Help: "shows names on pages, and may cache them", Actions: []Action{Resolve, Events, Delegate}},
+		{
+			Name: "login", Help: "signs people up, and finds them at login",
+			Actions:   []Action{Deposit, Update, Search, Delegate},
+			AllFields: true, AllIssuers: true,
+		},
+		{
+			Name: "app", Help: "does all that one application needs, and erases only after a delay",
+			Actions:   []Action{Deposit, Update, Resolve, Read, Search, ScheduleErase, SchemaRead, Events, Delegate},
+			AllFields: true, AllIssuers: true,
+		},
+		{Name: "mailer", Help: "reads addresses for a mailing or an export", Actions: []Action{Resolve, SchemaRead}},
+		{Name: "eraser", Help: "deletes accounts, and reads nothing", Actions: []Action{Erase}, AllFields: true},
+		{
+			Name: "privacy", Help: "answers a customer: finds, reports, restricts, cancels and erases",
+			Actions:   []Action{Rights, Read, Search, Erase, ScheduleErase, SchemaRead},
+			AllFields: true, AllIssuers: true, AllDomains: true, AnyPurpose: true,
+			Budgets: []string{"200/24h"}, EraseBudgets: []string{"50/24h"},
+		},
 	}
 }
 

@@ -249,7 +249,7 @@ var table = [count]row{
 		"A principal has changed or erased unusually many people, or has reached its budget for that.",
 		"If that is a mistake, suspend the principal, and [undo its changes](../operate/undo.md)."},
 	UnsafeTokens: {"unsafe-tokens", warning, callers,
-		"Some tokens can erase people at once, or change them without a budget, although another token has a delay for erasures. For the gateway's tokens, this is a note.",
+		"Some tokens can erase or change people without a [budget](../govern/budgets.md#changes-and-erasures).",
 		"Limit each with the command that `principals list` prints for it, or revoke it."},
 	PlatformKeys: {"platform-keys", warning, callers,
 		"For five minutes, a node has failed to fetch the keys of a [platform](../govern/workloads.md). The last keys stay valid, even if the platform has withdrawn them, and JWTs with a new key may be refused.",

@@ -8,6 +8,8 @@ const (
 	Field = "sign_in"
 	// Purpose is the one under which the gateway signs people in.
 	Purpose = "sign-in"
+	// ChangeBudget is the budget of a principal that writes Field. Each sign-in and sign-out counts as a change.
+	ChangeBudget = "100000/1h"
 )
 
 // IsField reports whether a field of the schema is the gateway's. A write that replaces a person leaves it.

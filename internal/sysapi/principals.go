@@ -53,8 +53,10 @@ type Grant struct {
 	// ActorBudgets limit each actor, besides Budgets. They imply RequireActor.
 	ActorBudgets []string `json:"actor_budgets,omitempty"`
 	// EraseBudgets limit how many distinct people the principal erases, at once or with a delay.
+	// Without any, a new grant that erases gets the default. "none" alone sets no limit.
 	EraseBudgets []string `json:"erase_budgets,omitempty"`
 	// ChangeBudgets limit how many distinct stored people it changes. New people do not count.
+	// Without any, a new grant that writes gets the default. "none" alone sets no limit.
 	ChangeBudgets []string `json:"change_budgets,omitempty"`
 	// EraseDelay is how long an erasure by the action "schedule-erase" can be cancelled. The default is "7d".
 	EraseDelay string `json:"erase_delay,omitempty"`

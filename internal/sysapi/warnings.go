@@ -5,9 +5,6 @@ import "cloakroom/internal/healthcode"
 // AwaitCompaction replaces the advice to add memory while compaction is freeing some.
 const AwaitCompaction = "wait, and add no memory yet, because compaction is freeing the room of erased values"
 
-// GatewayTokens begins the text of a [healthcode.UnsafeTokens] about the principals that `gateway init` has made.
-const GatewayTokens = "the gateway writes for everybody who signs in"
-
 // Warning is something on one node that a person should fix.
 type Warning struct {
 	Kind   string `json:"kind"` // in a [Condition], the name of a [healthcode.Code]

@@ -34,7 +34,7 @@ cloakroom object --purpose newsletter <objected
 cloakroom hold <held
 cloakroom restrict --all <restricted
 cloakroom erase --schedule <leaving
-cloakroom erase --token-file cloakroom-data/auditor.token <erased`)
+cloakroom erase <erased`)
 
 	fromTable := u.Shell("{ " + steps.String() + "} >said\ncat notify.csv")
 	fromJSON := u.Shell(`cloakroom audit query --principal app --from 1d --to 2200-01-01 --json --token-file cloakroom-data/auditor.token |

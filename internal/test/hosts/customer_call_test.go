@@ -24,7 +24,7 @@ func TestIntegrationTheGuideToACustomersRightsRequestWorksAsWritten(t *testing.T
 	got := u.Shell("exec 2>&1\n" + block(1) + "cloakroom object --purpose contact <id\ncloakroom search email --equals - <address\n" + find + block(3) +
 		"grep -c nora@ report.html\ncloakroom erase --cancel $ID\ncloakroom erase --schedule $ID\n" + find +
 		`echo '{"email":"nora@example.org"}' | cloakroom deposit --token-file cloakroom-data/app.token | cloakroom erase --cancel` + "\n" +
-		"cloakroom erase $ID --token-file cloakroom-data/auditor.token >receipt\n" + block(4) +
+		"cloakroom erase $ID >receipt\n" + block(4) +
 		"hint=$(cloakroom erase --status <receipt 2>&1 | grep -o 'jq [^`]*')\necho hint: $(eval \"$hint\" <receipt)\n" +
 		"cloakroom audit query --subject $ID --token-file cloakroom-data/auditor.token")
 	for _, want := range []string{"add --include-hidden", "is: objected", `"cancelled"`, "nothing was cancelled", "is: erasure-scheduled", "valid: " + id, "receipt about files", "hint: " + id, "search-hidden",

@@ -168,7 +168,7 @@ func (s *exampleShop) checkRights() {
 	nora, objected := signUp("Nora Berg", "nora@example.org")
 	ivo, restricted := signUp("Ivo Quell", "ivo@example.org")
 	mia, leaving := signUp("Mia Roth", "mia@example.org")
-	s.as("access", "principals create privacy --action rights --all-domains --purpose any --out privacy.token")
+	s.as("access", "principals create privacy --role privacy --out privacy.token")
 	s.as("privacy", "object --purpose newsletter "+objected)
 	s.as("privacy", "restrict --all "+restricted)
 	s.as("app", "erase --schedule --yes "+leaving)
@@ -196,7 +196,7 @@ func (s *exampleShop) checkRights() {
 		v.visit("/", nil, shopLoggedOut)
 		v.submit("/delete", "", "", shopLoggedOut)
 	}
-	s.as("auditor", "erase --yes "+leaving) // the next start must not report her as lost
+	s.as("privacy", "erase --yes "+leaving) // the next start must not report her as lost
 }
 
 func (s *exampleShop) checkMistakes() {

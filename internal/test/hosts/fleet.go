@@ -358,9 +358,10 @@ func (f *Fleet) Join(at *Node, names ...string) {
 // Principal creates a principal, waits until every node knows it, and returns its token.
 func (f *Fleet) Principal(at *Node, name string, flags ...string) string {
 	f.t.Helper()
-	// The test's clients read all subjects, so they need "--budget none".
-	if !slices.Contains(flags, "--budget") {
-		flags = append([]string{"--budget", "none"}, flags...)
+	for _, budget := range []string{"--budget", "--change-budget", "--erase-budget"} { // the test's clients read and write all subjects
+		if !slices.Contains(flags, budget) {
+			flags = append([]string{budget, "none"}, flags...)
+		}
 	}
 	token := strings.TrimSpace(at.Do("access", append([]string{"principals", "create", name}, flags...)...))
 	f.write(name, token)

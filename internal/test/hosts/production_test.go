@@ -285,7 +285,7 @@ func (s *site) connectServices() {
 	s.find(s.follow("Connect a service", 4), "Ada Lovelace")
 
 	token := s.find(s.do("operator", "cloakroom principals token worker.token"), printedHash)
-	request := s.find(s.do("access-1", "cloakroom principals create worker --budget none "+strings.Join(workerGrant, " ")+" --token-hash "+token), printedHash)
+	request := s.find(s.do("access-1", "cloakroom principals create worker --budget none --change-budget none --erase-budget none "+strings.Join(workerGrant, " ")+" --token-hash "+token), printedHash)
 	s.do("access-2", "cloakroom principals approve worker "+request)
 	s.awaitToken("operator", "worker.token")
 }
@@ -394,7 +394,7 @@ func (s *site) startLastRelease() {
 	s.copyJoinTokens()
 	s.do("n2", "systemctl enable --now cloakroom")
 	s.do("n3", "systemctl enable --now cloakroom")
-	s.do("n1", "cloakroom principals create worker --budget none --token-file init/access.token --out worker.token "+strings.Join(workerGrant, " "))
+	s.do("n1", "cloakroom principals create worker --budget none --change-budget none --erase-budget none --token-file init/access.token --out worker.token "+strings.Join(workerGrant, " "))
 	s.send("n1", "worker.token", "operator")
 	s.send("n1", "init/operator.token", "operator")
 	s.do("operator", `export CLOAKROOM_TOKEN_FILE=~/operator.token CLOAKROOM_OPERATOR_ADDR=n1.example.org:8201

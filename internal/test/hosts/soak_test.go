@@ -109,7 +109,7 @@ func newSoak(t *testing.T, people int) *soak {
 	s := &soak{Fleet: newFleet(t, nil), names: map[cloakroom.Pseudonym]string{}}
 	s.Memory, s.ExtraConfig = "limit: 256MiB, lock: off", "audit: { file: %s-audit.log, max_size: 256KiB, keep: 8 }"
 	n1 := s.BootstrapThree()
-	s.Principal(n1, "app", "--role", "app", "--action", "rights,schema-write,schedule-erase", "--budget", "1000000/5m", "--erase-budget", "10000/5m")
+	s.Principal(n1, "app", "--role", "app", "--action", "rights,schema-write,erase", "--budget", "1000000/5m", "--erase-budget", "10000/5m")
 	for _, n := range s.Serving() {
 		s.clients = append(s.clients, s.connect(n))
 		t.Cleanup(s.clients[len(s.clients)-1].Close)

@@ -31,7 +31,6 @@ var notFollowed = map[string]string{
 	"if this lasts, read its log":                                             "it is for refusals that no present node gives",
 	"`cloakroom shards list` says why":                                        "it is for the API port, and names no remedy",
 	"keep the node running; `cloakroom health` says what to do":               "health puts its own advice in that place",
-	"guard the gateway's folder as you would guard app.token":                 "it is a note, which stays",
 	"guard that machine as you would guard the shares":                        "it is a note, which stays",
 	"check the clocks; if they are right, that time goes back within an hour": "it takes up to an hour; package cluster tests the rewind with a fake clock",
 

@@ -45,8 +45,6 @@ func (f Finding) isChosen() bool {
 		return f.Text != twoNodes
 	case f.Is(healthcode.ShareFiles):
 		return strings.HasPrefix(f.Action, "guard that machine") // and not the warnings of outdated or misplaced shares
-	case f.Is(healthcode.UnsafeTokens):
-		return strings.HasPrefix(f.Text, sysapi.GatewayTokens)
 	}
 	return false
 }

@@ -40,12 +40,12 @@ func (s *Service) UpdateGrant(ctx context.Context, caller, name string, change s
 		update.Changes = append(update.Changes, "confirmed: yes, so it can replace and change stored people as far as its grant allows, "+
 			"also after this update is taken back (was limited to adding people)")
 	}
-	if delaysErasures(&p.Grant) && hasOne(cmd.Grant.Actions, directory.Erase) { // if no other principal has a delay, no warning follows
+	if delaysErasures(&p.Grant) && hasOne(cmd.Grant.Actions, directory.Erase) { // within a budget, no warning follows
 		update.Changes = append(update.Changes, "erases: at once and for good, as will tokens that are created with `--like "+name+"` (was after a delay)")
 	}
 	if view.UpdateNeedsSecond(p, &cmd.Grant) {
 		what := "Widen the grant of " + name + ", which keeps its token.\n" + strings.Join(update.Changes, "\n")
-		for _, warning := range unsafeWarnings(view, after, safeModel(view, s.cluster.Now().Unix())) {
+		for _, warning := range unsafeWarnings(view, after) {
 			what += "\nWarning: " + warning
 		}
 		if cmd.LifeSec > 0 {
@@ -73,7 +73,9 @@ func changedGrant(view *directory.View, now time.Time, p *directory.Principal, c
 	addsAction := slices.ContainsFunc(c.Actions, func(a string) bool { // only actions that concern people count
 		return !slices.Contains(want.Actions, a) && !slices.Contains([]string{"schema-read", "schema-write", "status", "metrics", "backup"}, a)
 	})
+	had := want.Actions
 	grants.Apply(&want, c)
+	grants.AddDefaultBudgets(&want, had)
 	g, err := grantFrom(view, now, &want)
 	if err != nil && oldFaults != nil && err.Error() == oldFaults.Error() && !addsAction {
 		err = nil // the old grant has the same faults since a schema change, and they must not block narrowing it

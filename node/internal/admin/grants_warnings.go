@@ -31,9 +31,9 @@ func grantWarnings(view *directory.View, p *directory.Principal) (list []string)
 	warn(len(g.Fields) > 0 && f.granted == 0, "all its fields are retired: run %s --field FIELD`", update)
 	warn((g.AllIssuers || len(g.Issuers) > 0) && !has(actions.Deposit, actions.Update, actions.Read, actions.Erase, actions.ScheduleErase, actions.Rights),
 		"it has issuers, but no action that takes one: run %s --add --action deposit`", update)
-	warn(len(g.EraseBudgets) > 0 && len(g.ChangeBudgets) == 0 && actions.Any(g.Actions, actions.WritesValues),
-		"its erase budget does not keep it from clearing or overwriting everybody's values: run %s --change-budget PEOPLE/WINDOW`", update)
-	warn((g.EraseDelaySec > 0 || has(actions.ScheduleErase)) && has(actions.Erase), "it can skip its delay, because it has the action erase: give it schedule-erase in its place")
+	delayed := g.EraseDelaySec > 0 || has(actions.ScheduleErase)
+	warn(delayed && has(actions.Erase) && !has(actions.Rights), // staff who answer customers choose between the two
+		"it can skip its delay, because it has the action erase: give it schedule-erase in its place")
 	warn(has(actions.SchemaWrite) && !has(actions.SchemaRead), "it cannot sync a schema, because it cannot read one: run %s --add --action schema-read`", update)
 	warn(view.Settings.Strict && view.MadeAlone(p) && g.Alters(), "it only adds people, because one person made it: run `cloakroom principals confirm %s`", p.Name)
 	return append(list, bindingWarnings(view, p.Workload)...)

@@ -15,6 +15,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/grants"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/approval"
 	"cloakroom/securemem"
@@ -27,7 +28,7 @@ const requestTTL = 7 * 24 * time.Hour
 // caller's name. Only in that case may the node generate the bearer token.
 func (s *Service) Ask(ctx context.Context, caller string, want sysapi.Grant) (sysapi.Asked, error) {
 	view := s.cluster.Directory()
-	grant, err := grantFrom(view, s.cluster.Now(), &want)
+	grant, err := newGrant(view, s.cluster.Now(), &want)
 	if err != nil {
 		return sysapi.Asked{}, err
 	}
@@ -73,6 +74,28 @@ func (s *Service) Ask(ctx context.Context, caller string, want sysapi.Grant) (sy
 		return sysapi.Asked{}, err
 	}
 	return sysapi.Asked{Name: want.Name, Token: token}, nil
+}
+
+// newGrant returns the grant that want asks for, with the default budgets for erasures and changes. A request that
+// repeats a stored principal or a waiting request gets none that those lack, because it would no longer match.
+func newGrant(view *directory.View, now time.Time, want *sysapi.Grant) (directory.Grant, error) {
+	asNamed, err := grantFrom(view, now, want)
+	if err != nil {
+		return asNamed, err
+	}
+	repeats := func(earlier *directory.Grant) bool {
+		g := asNamed
+		keepExpiry(&g, earlier, want.Expires)
+		return g.Hash() == earlier.Hash()
+	}
+	if p := view.PrincipalNamed(want.Name); p != nil && repeats(&p.Grant) {
+		return asNamed, nil
+	}
+	if r := view.RequestNamed(want.Name); r != nil && r.Expires > now.Unix() && repeats(&r.Grant) {
+		return asNamed, nil
+	}
+	grants.AddDefaultBudgets(want, nil)
+	return grantFrom(view, now, want)
 }
 
 // checkExisting returns a conflict unless p is what the request want would create. grant is the parsed want.
@@ -234,13 +257,13 @@ func refusalOf(result directory.Result) (err error) {
 // Principals lists all principals, including revoked ones, sorted by name.
 func (s *Service) Principals(context.Context) ([]sysapi.Principal, error) {
 	view, now := s.cluster.Directory(), s.cluster.Now().Unix()
-	list, model := make([]sysapi.Principal, len(view.Principals)), safeModel(view, now)
+	list := make([]sysapi.Principal, len(view.Principals))
 	for i, p := range view.Principals {
 		list[i] = sysapi.Principal{Grant: namedGrant(view, p.Name, &p.Grant), State: principalState(p, now), Tokens: tokensOf(p, now)}
 		list[i].Workload = p.Workload.String()
 		list[i].Used = budgetUse(s.cluster.Budgets().Spending(), p)
 		if !p.Revoked {
-			list[i].Warnings = slices.Concat(grantWarnings(view, p), unsafeWarnings(view, p, model), overdrawn(p, list[i].Used))
+			list[i].Warnings = slices.Concat(grantWarnings(view, p), unsafeWarnings(view, p), overdrawn(p, list[i].Used))
 		}
 	}
 	return list, nil
@@ -269,12 +292,12 @@ func principalExpired(p *directory.Principal, now int64) bool {
 // Requests lists the requests for principals that wait for approval, sorted by name.
 func (s *Service) Requests(context.Context) ([]sysapi.Request, error) {
 	view, now := s.cluster.Directory(), s.cluster.Now().Unix()
-	list, model := []sysapi.Request{}, safeModel(view, now)
+	list := []sysapi.Request{}
 	for _, q := range view.Requests {
 		if q.Expires > now {
 			grant := namedGrant(view, q.Name, &q.Grant)
 			approved := &directory.Principal{Name: q.Name, Grant: q.Grant, Workload: q.Workload, Request: view.RequestHash(q), Seconded: true}
-			warnings := append(grantWarnings(view, approved), unsafeWarnings(view, approved, model)...)
+			warnings := append(grantWarnings(view, approved), unsafeWarnings(view, approved)...)
 			if q.Workload.IsZero() {
 				grant.TokenHash, grant.Wrap = hashText(q.Token), wrapText(q.WrapSec)
 			} else {

@@ -564,13 +564,14 @@ test("every view of a restored cluster says so first, and an erasure that finds 
   await own.run("node init --config old.yaml --single-person --print-secrets --out init");
   const old = own.start("node run --config old.yaml");
   await old.printed(READY);
+  await own.run(`principals create eraser --role eraser --all-domains --out eraser.token --addr ${operator} --token-file init/access.token`);
   const made = await own.run(`backup save b.tar --json --addr ${operator} --token-file init/operator.token`);
   await old.end();
   await own.run(`backup restore b.tar --config new.yaml --cluster ${JSON.parse(made).cluster}`);
   const restored = own.start("node run --config new.yaml");
   await restored.printed(/stage=sealed/);
   const flags = `--addr ${operator} --fingerprint ${await restored.printed(/ fingerprint=(sha256:[\w-]+)/)}`;
-  const page = await openConsole(t, browser, own, `${flags} --token-file init/auditor.token`);
+  const page = await openConsole(t, browser, own, `${flags} --token-file init/auditor.token --token-file eraser.token`);
   await page.getByRole("heading", { name: /^The cluster was restored/ }).waitFor();
   assert.match(await own.run(`unseal ${flags} --share-file init/share-1`), /^The cluster was restored/);
   await sees(page, "Nodes up");

@@ -41,6 +41,10 @@ immediately, as do all grants in a single-person cluster. For those you can leav
 out --token-hash. The token then goes to standard output, or with --out into a file
 that only you can read. It is never shown again. With --workload there is no such token.
 
+A grant that erases people may erase 100 per hour and 500 per day. One that writes may
+change 1,000 stored people per hour and 5,000 per day, and add any number. Name other
+limits, or none, with --erase-budget and --change-budget.
+
 --like copies the grant of another principal, with its budgets, its delay of erasures and
 its expiry. Use it for scripts, so that they have the application's limits. Other flags
 replace their part of the copy, as they do for update:
@@ -92,10 +96,29 @@ deposit new people, but cannot replace stored ones.
 					return err
 				}
 			}
+			if roles, _ := flags.GetStringSlice("role"); grant.IfNotExists && slices.Contains(roles, "app") {
+				if err := keepStoredErase(c.Context(), server, &grant); err != nil {
+					return err
+				}
+			}
 			return createPrincipal(c.Context(), env, server, grant, out, flags.Changed)
 		})
 	}
 	return env.JSONFlag(c)
+}
+
+// keepStoredErase lets a repeated request for the role app match a principal that was stored while that role had
+// erase in place of schedule-erase. It cannot create such a principal, because names are never reused.
+func keepStoredErase(ctx context.Context, server *client.Client, g *client.Grant) error {
+	list, err := server.Principals(ctx)
+	if err != nil {
+		return err
+	}
+	at := slices.IndexFunc(list, func(p client.Principal) bool { return p.Name == g.Name })
+	if at >= 0 && !slices.Contains(list[at].Actions, "schedule-erase") {
+		g.Actions[slices.Index(g.Actions, "schedule-erase")] = "erase"
+	}
+	return nil
 }
 
 // readExpiry rewrites the text of --expires as a duration or timestamp that the server accepts.

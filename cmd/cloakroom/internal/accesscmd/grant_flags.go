@@ -8,11 +8,12 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/grants"
 	"cloakroom/internal/ui/cli"
 )
 
 // grantFlags adds the flags that describe a grant. applyRoles adds the actions of each --role to the
-// grant. With defaults set, it also adds the role's fields and issuers if the grant names none.
+// grant. With defaults set, it also adds the role's other settings where the grant names none.
 func grantFlags(c *cobra.Command, grant *client.Grant) (applyRoles func(defaults bool) error) {
 	flags := c.Flags()
 	names := flags.StringSlice("role", nil, "a set of actions: "+roleNames()+"; can be repeated")
@@ -41,8 +42,7 @@ func grantFlags(c *cobra.Command, grant *client.Grant) (applyRoles func(defaults
 				grant.Actions = append(grant.Actions, string(action))
 			}
 			if defaults {
-				grant.AllFields = grant.AllFields || role.AllFields && len(grant.Fields) == 0
-				grant.AllIssuers = grant.AllIssuers || role.AllIssuers && len(grant.Issuers) == 0
+				grants.AddRoleDefaults(grant, &role)
 			}
 		}
 		return nil
@@ -69,6 +69,9 @@ func rolesHelp() string {
 	for _, role := range actions.Roles() {
 		has := strings.Trim(fmt.Sprint(role.Actions), "[]")
 		switch {
+		case role.AllDomains:
+			has += "\n            all fields, issuers and domains, unless you name some"
+			has += fmt.Sprintf("\n            reads %s and erases %s, unless you name other budgets", role.Budgets[0], role.EraseBudgets[0])
 		case role.AllIssuers:
 			has += "\n            all fields and issuers, unless you name some"
 		case role.AllFields:

@@ -153,7 +153,7 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	return errors.Join(importRun(ctx, env, cfg, report), closeOut(), report.close())
 }
 
-// warnOfChangeBudget warns of an update that exceeds the change budget of `up --safe`. A token cannot ask for its own budgets.
+// warnOfChangeBudget warns of an update that exceeds the default change budget. A token cannot ask for its own budgets.
 func warnOfChangeBudget(w io.Writer, file *rows.File) {
 	const budget = 1000
 	people := 0
@@ -162,7 +162,7 @@ func warnOfChangeBudget(w io.Writer, file *rows.File) {
 		return people <= budget
 	})
 	if people > budget {
-		fmt.Fprintf(w, "warning: the file changes more than %d people, the hourly change budget of `up --safe`. With the application's token, the import would stop there, "+
+		fmt.Fprintf(w, "warning: the file changes more than %d people, the default hourly change budget. With the application's token, the import would stop there, "+
 			"and customers could not save their own edits. Unless you have done so, give it its own token: `cloakroom principals create NAME --like app --change-budget PEOPLE/24h`.\n", budget)
 	}
 }

@@ -52,10 +52,6 @@ func (s *setup) printWarnings(ctx context.Context) {
 			fmt.Fprintln(s.env.Err, cli.Printable(fmt.Sprintf("Note: %s has the budget %v for each reader, and the total_budget %v.", p.Name, p.ActorBudgets, p.Budgets)))
 		}
 		for _, warning := range p.Warnings {
-			if strings.Contains(warning, "--like") { // advice for scripts; a budget for changes would also refuse sign-ins
-				s.say("%s: the limits of `up --safe` do not apply to it", p.Name)
-				continue
-			}
 			fmt.Fprintf(s.env.Err, "Warning: %s: %s\n", cli.Printable(p.Name), cli.Printable(warning))
 		}
 	}
@@ -133,6 +129,7 @@ func (s *setup) update(ctx context.Context, p gateway.Principal) error {
 			fmt.Fprintf(s.env.Err, "Warning: the file no longer has the issuer %s. Under another issuer, everybody from there becomes a new person.\n", issuer)
 		}
 	}
+	// The budgets for changes and erasures stay as they are stored.
 	change := client.GrantChange{Actions: g.Actions, Fields: g.Fields, AllFields: g.AllFields, Domains: g.Domains, Purposes: g.Purposes, Issuers: g.Issuers,
 		Budgets: g.Budgets, ActorBudgets: g.ActorBudgets}
 	if g.RequireActor && len(g.ActorBudgets) == 0 {

@@ -66,6 +66,9 @@ func (b *banner) Text() string {
 	say("ready %s\n%s\n%s", b.API, b.appToken(), b.tokenWarnings())
 	if b.Example != nil {
 		say("The token does all that an application needs. Its budget of people to read is %s.\n", AppBudget)
+		if b.Settings.AppLimited {
+			say("It erases only after a delay, and has budgets for erasures and changes. `%s principals list` shows them.\n", program)
+		}
 	}
 	if s := b.Settings; b.Saving {
 		say("Changes are backed up every %s to %s, and kept for %s. The audit log is saved there too. Only backups on another disk survive the loss of this one.\n", s.Every, s.BackupTo, s.MaxAge)
@@ -145,6 +148,10 @@ func (b *banner) restoreAdvice() (lines string) {
 	if !b.UnknownSince.IsZero() {
 		lines += "This node was restored, and shows no value yet. Repeat the erasures, revocations, restrictions, holds and blocks\n" +
 			"from " + b.UnknownSince.Format(time.RFC3339) + " on. Then start it again with --accept-unknown-erasures.\n"
+		if !b.Joined {
+			lines += "A token of the role privacy can repeat all but the revocations. If you have none:\n\n" +
+				"  cloakroom principals create privacy --role privacy --out privacy.token --token-file " + quote(b.Folder.Token("access")) + "\n"
+		}
 	}
 	if b.EarlierRestore != nil {
 		lines += "warning: " + b.EarlierRestore.String() + "\n"

@@ -2,7 +2,6 @@ package upcmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -14,17 +13,14 @@ import (
 	"cloakroom/cluster/disk"
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/cmd/internal/daemon"
+	"cloakroom/internal/grants"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wholefile"
 	"cloakroom/node"
 )
 
-const (
-	appEraseBudgets  = "100/1h 500/24h"
-	appChangeBudgets = "1000/1h 5000/24h"
-	auditFileMiB     = 64
-)
+const auditFileMiB = 64
 
 // limitAuditLog gives the audit log a quarter of the free disk, unless the operator has set its size or moved it.
 func limitAuditLog(env *cli.Env, f *upFolder) error {
@@ -66,14 +62,15 @@ func (s *settings) applySafe(ctx context.Context, env *cli.Env, node *daemon.Run
 
 // LimitLikeSafe gives p the grant that --safe gives app.token. It keeps the budgets for reads, if p has any.
 func LimitLikeSafe(p *node.Principal) error {
-	var err error
-	if len(p.Grant.Budgets) == 0 {
-		err = p.SetBudgets([]string{AppBudget})
+	p.LimitToSafeApp()
+	if len(p.Grant.Budgets) > 0 {
+		return nil
 	}
-	return errors.Join(err, p.LimitToSafeApp(strings.Fields(appEraseBudgets), strings.Fields(appChangeBudgets)))
+	return p.SetBudgets([]string{AppBudget})
 }
 
-// limitApp restricts the application's principals. Each restore adds one such principal. Their existing budgets are kept.
+// limitApp restricts the application's principals that were founded without --safe. A restore can add one such principal.
+// Their existing budgets are kept.
 func (s *settings) limitApp(ctx context.Context, env *cli.Env, c *client.Client) error {
 	all, err := c.Principals(ctx)
 	if err != nil {
@@ -88,17 +85,18 @@ func (s *settings) limitApp(ctx context.Context, env *cli.Env, c *client.Client)
 		if erase >= 0 {
 			change.Actions[erase] = "schedule-erase"
 			if len(p.EraseBudgets) == 0 {
-				change.EraseBudgets = strings.Fields(appEraseBudgets)
+				change.EraseBudgets = grants.DefaultEraseBudgets()
 			}
 		}
 		if len(p.ChangeBudgets) == 0 {
-			change.ChangeBudgets = strings.Fields(appChangeBudgets)
+			change.ChangeBudgets = grants.DefaultChangeBudgets()
 		}
 		if err := updateGrant(ctx, c, p, change); err != nil {
 			return err
 		}
 		fmt.Fprintf(env.Err, "--safe: %s cannot erase at once, and has budgets for erasures and changes. `cloakroom principals list` shows them.\n"+
-			"Unless you have set others, they are %q for erasures and %q for changes.\n", p.Name, appEraseBudgets, appChangeBudgets)
+			"Unless you have set others, they are %q for erasures and %q for changes.\n",
+			p.Name, strings.Join(grants.DefaultEraseBudgets(), " "), strings.Join(grants.DefaultChangeBudgets(), " "))
 	}
 	s.AppLimited = true
 	return s.save()

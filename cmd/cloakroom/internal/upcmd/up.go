@@ -328,6 +328,8 @@ func foundStandalone(env *cli.Env, s *settings, config []byte, schema *nodecmd.S
 		return nil, err
 	}
 	cfg.Schema = first.Schema
+	cfg.UnsafeApp = !s.Safe
+	s.AppLimited = s.Safe
 	s.ShareFile = share
 	if err = s.folder.Found(config, cfg, *s); errors.Is(err, cloakroom.ErrSchema) {
 		err = cli.UsageError(err)
