@@ -17,9 +17,9 @@ func TestUpRotatesItsKeyAndReplacesItsShare(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t).withTwoShards()
 	p, share := u.Up(), filepath.Join(u.Dir, "share")
-	id, first := u.deposit(), u.Shell(`cat "my shop/share"`)
+	id, first := u.deposit(), u.Shell(`cat "keys/share"`)
 	const operator = ` --token-file "my shop/operator.token"`
-	const replace = `cloakroom keys rekey --replace --share-file "my shop/share"` + operator
+	const replace = `cloakroom keys rekey --replace --share-file "keys/share"` + operator
 	want := func(lines string, texts ...string) {
 		t.Helper()
 		out := u.Shell(lines)
@@ -30,7 +30,7 @@ func TestUpRotatesItsKeyAndReplacesItsShare(t *testing.T) {
 		}
 	}
 	want("cloakroom keys rotate --wait"+operator, "epoch 2", "none is under way")
-	want(`cloakroom keys confirm-share < "my shop/share"`, "No new shares wait", "since the cluster was founded")
+	want(`cloakroom keys confirm-share < "keys/share"`, "No new shares wait", "since the cluster was founded")
 	want(`echo age-encryption.org/v1 | cloakroom unseal --share-file - 2>&1 || true`, "still encrypted", "--share-file -")
 	fingerprint := regexp.MustCompile(`fingerprint (\w+)`).FindStringSubmatch(u.Shell("cloakroom keys show" + operator))[1]
 	want(replace, "holds the new share", "as long as you keep backups")
@@ -48,7 +48,7 @@ func TestUpRotatesItsKeyAndReplacesItsShare(t *testing.T) {
 
 	u.Up()
 	u.resolves(id, "")
-	want(`cloakroom keys confirm-share < "my shop/share"`, "in force since 2")
+	want(`cloakroom keys confirm-share < "keys/share"`, "in force since 2")
 	want(`cat "my shop"/share.old-`+fingerprint+` | cloakroom keys confirm-share 2>&1 || echo "code $?"`, "replaced", "code ")
 	want(`cloakroom keys rekey --cancel`+operator+` 2>&1 || true`, "no new shares wait")
 }
@@ -69,11 +69,11 @@ func replaceKeysOfUp(t *testing.T, flags ...string) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/operate/keys.md")
 	must(t, err)
-	_, section, _ := strings.Cut(strings.ReplaceAll(string(page), "cloakroom-data", "'my shop'"), "### New keys for one node")
+	_, section, _ := strings.Cut(strings.NewReplacer("cloakroom-data", "'my shop'", "/mnt/", "").Replace(string(page)), "### New keys for one node")
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, 4)
 	u := newUpUser(t)
 	p := u.Up(flags...)
-	id, old := u.deposit(), u.Shell("cat 'my shop/share'")
+	id, old := u.deposit(), u.Shell("cat keys/share")
 	start := func(block string) *upuser.Program {
 		p.End(syscall.SIGTERM)
 		before, flags, _ := strings.Cut(block, "cloakroom up 'my shop'")
@@ -91,6 +91,9 @@ func replaceKeysOfUp(t *testing.T, flags ...string) {
 	u.Shell(replace)
 	u.Ready(start(blocks[2][1]))
 	u.Shell(blocks[3][1])
+	if got := u.Shell("cat keys/share.fingerprint"); got != u.clusterFingerprint() || got == u.Shell("cat share.old.fingerprint") {
+		t.Errorf("the fingerprint beside the new share is %s, which is not the new one", got)
+	}
 	u.resolves(id, "--token-file 'my shop/app.token'") // `up` could not advertise it yet
 	u.Shell("cloakroom health --wait --token-file 'my shop/operator.token'")
 	if list := u.Shell("cloakroom principals list --token-file 'my shop/access.token' | grep app-2"); !strings.Contains(list, upcmd.AppBudget) || u.Shell("cat share.old") != old {

@@ -174,7 +174,7 @@ func (d *day) interrupt(seed int) {
 		d.node.End(syscall.SIGKILL)
 		lost := filepath.Join(d.Home, "lost")
 		must(d.T, os.Rename(d.Dir, lost))
-		d.start("--restore", d.folder(), "--share-file", filepath.Join(lost, "share"), "--accept-unknown-erasures")
+		d.start("--restore", d.folder(), "--share-file", upuser.Share, "--accept-unknown-erasures")
 		must(d.T, os.Rename(filepath.Join(lost, "script.token"), d.token("script")))
 		d.restored = true
 	}

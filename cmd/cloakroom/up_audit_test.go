@@ -23,11 +23,11 @@ func (u *upUser) readAs(actor, id string) {
 	u.Shell("cloakroom resolve --field email --actor " + actor + " " + id)
 }
 
-// restoreAgain moves the folder of a stopped node away, and restores it. The first lost folder has the share.
+// restoreAgain moves the folder of a stopped node away, and restores it.
 func (u *upUser) restoreAgain() *upuser.Program {
 	u.Helper()
 	u.Shell("[ -d lost ] || mv 'my shop' lost; rm -rf 'my shop'")
-	return u.Up(restoreFlags("--revoke-old-tokens", "--old-disks-wiped", "--expire-old-backups")...)
+	return u.Up(restoreFlags("--old-disks-wiped")...)
 }
 
 // wantReaders checks that a query finds the actors, and that it and `audit verify` report only so many losses.
@@ -79,7 +79,7 @@ func TestAuditLogsOutliveRotationsKillsAndTwoRestores(t *testing.T) {
 	u.Shell("cloakroom backup save backups --audit" + asOperator)
 	u.readAs("staff-3", ada)
 	u.poll("the pieces have the new key and all three reads", func() bool {
-		return u.Shell(`rm -rf out; cloakroom backup verify backups --share-file 'my shop/share' --audit-out out >/dev/null || true
+		return u.Shell(`rm -rf out; cloakroom backup verify backups --share-file keys/share --audit-out out >/dev/null || true
 			echo $(zcat -f out/n1/* | grep -c '"resolve"') $(ls backups/audit-* | cut -d. -f5 | sort -u)`) == "3 2"
 	})
 	child := u.saver(p)
@@ -103,7 +103,7 @@ func TestAuditLogsOutliveRotationsKillsAndTwoRestores(t *testing.T) {
 
 	p.End(syscall.SIGTERM)
 	u.Shell("truncate -s -1 $(ls backups/audit-*/*z.* | head -1)")
-	u.fails("cloakroom backup verify backups --share-file lost/share", "1 pieces cannot be read")
+	u.fails("cloakroom backup verify backups --share-file keys/share", "1 pieces cannot be read")
 	u.Await(u.restoreAgain(), "the restored audit logs lack a piece")
 	u.resolves(ada, "")
 }
@@ -116,10 +116,10 @@ func TestADeletedLogAndAnUnreadableFileAreReported(t *testing.T) {
 	u.Shell("mkdir backups; echo xz >'my shop/data/audit.log.1.xz'" + save)
 	u.wantOutput("printf damage | dd of=$(ls backups/audit-*/*) bs=1 seek=2000 conv=notrunc; cloakroom backup verify backups 2>&1", "a piece that is damaged")
 	u.followBackups("let the node read every file of its log", func(string) { u.Shell("rm 'my shop/data/audit.log.1.xz'" + save) })
-	u.Shell("cloakroom backup verify backups --share-file 'my shop/share' 2>warnings; ! grep audit warnings")
+	u.Shell("cloakroom backup verify backups --share-file keys/share 2>warnings; ! grep audit warnings")
 	u.Shell("rm 'my shop/data/audit.log'" + save)
 	u.followBackups("take them out with `cloakroom backup verify", func(command string) {
-		u.Shell(strings.Replace(command, "SHARE", "'my shop/share'", 1) +
+		u.Shell(strings.Replace(command, "SHARE", "keys/share", 1) +
 			`; for f in logs/n1/*; do case $f in *end*) ;; *) cp $f "my shop/data/audit.log.0-${f##*.}";; esac; done` + save)
 	})
 	// The last entries of the deleted file were those of the backup itself, and stay a gap.
@@ -160,7 +160,7 @@ func TestAnAuditQueryReportsAGapForALogRestoredFromABackup(t *testing.T) {
 	u.Up("--backup-to", "none")
 	ada := u.deposit()
 	u.Shell("mkdir backups 'my shop/data/audit-removed'; cloakroom backup save backups --incremental-audit" + asOperator +
-		"; cloakroom backup verify backups --share-file 'my shop/share' --audit-out logs; mv logs/n1 'my shop/data/audit-removed/n3'")
+		"; cloakroom backup verify backups --share-file keys/share --audit-out logs; mv logs/n1 'my shop/data/audit-removed/n3'")
 	wantParts(t, u.Shell("! cloakroom audit query --json --subject "+ada+withAuditorToken), "log was restored from a backup")
 }
 
@@ -181,13 +181,13 @@ func TestTheSuggestedRestoreContinuesAsTheLostNode(t *testing.T) {
 	u.Up("--backup-to", "backups", "--backup-every", "2s", "--backup-max-age", "90d").End(syscall.SIGTERM)
 	u.Shell("printf 'audit: { each_request: false }\\nlimits: { connections: 99 }\\n' >>'my shop/node.yaml'")
 	p := u.Up()
-	ada, noted := u.deposit(), u.clusterFingerprint()
+	ada := u.deposit()
 	p.End(syscall.SIGTERM)
 	u.Shell("mv 'my shop' lost")
 
-	p = u.Start("--backup-to", "backups", "--init-once", "--share-file", "lost/share")
+	p = u.Start("--backup-to", "backups")
 	u.Refused(p, cli.ExitFailed, "--restore")
-	p = u.Background("sh", "-c", "exec "+strings.Replace(regexp.MustCompile(`cloakroom up .*`).FindString(p.Log.String()), "FINGERPRINT", noted, 1))
+	p = u.Background("sh", "-c", "exec "+printedCommand(p))
 	u.Ready(p)
 	u.resolves(ada, "")
 	wantParts(t, p.Out.String()+p.Log.String(), "every 2s", "kept for 90d", ":\n  limits.connections was 99, and is not set\n")
@@ -234,11 +234,11 @@ func TestSudoCheckConfigAsksAsTheOwnerOfTheFolder(t *testing.T) {
 	}
 	u := newUpUser(t)
 	u.Up().End(syscall.SIGTERM)
-	const check = "cloakroom node check-config --config 'my shop/node.yaml' --share-file 'my shop/share' 2>&1"
-	if got := u.Shell("chmod 755 . ..; chown -R 54321 'my shop'; " + check); strings.Contains(got, "54321") {
+	const check = "cloakroom node check-config --config 'my shop/node.yaml' --share-file keys/share 2>&1"
+	if got := u.Shell("chmod 755 . ..; chown -R 54321 'my shop' keys; " + check); strings.Contains(got, "54321") {
 		t.Errorf("got %s", got)
 	}
-	u.wantOutput("chown 0 'my shop/share' 'my shop/data/node.key'; "+check, "my shop/share'. Run `chown 54321", "data/node.key'. Run `chown 54321")
+	u.wantOutput("chown 0 keys/share 'my shop/data/node.key'; "+check, "keys/share. Run `chown 54321", "data/node.key'. Run `chown 54321")
 }
 
 func TestPiecesThatABackupReplacesMeanwhileAreStillRead(t *testing.T) {
@@ -265,7 +265,7 @@ func TestPiecesThatABackupReplacesMeanwhileAreStillRead(t *testing.T) {
 	a, err := backup.Read(file, nil)
 	must(t, err)
 	open := func(*backup.Archive) (io.ReadCloser, error) { return sources[0].Open() }
-	_, err = node.ExtractAuditLogs(&backup.Set{Files: []*backup.Archive{a}, Pieces: pieces}, open, [][]byte{[]byte(u.Shell("cat 'my shop/share'"))}, dir+"/out", true, nil)
+	_, err = node.ExtractAuditLogs(&backup.Set{Files: []*backup.Archive{a}, Pieces: pieces}, open, [][]byte{[]byte(u.Shell("cat keys/share"))}, dir+"/out", true, nil)
 	must(t, err)
 	u.Shell(`grep -r '"resolve"' out/n1`)
 }
@@ -283,7 +283,7 @@ func TestVerifyAdvisesReturningEntriesThatTheBackupsHave(t *testing.T) {
 	if advice == "" || strings.Contains(got, "--accept-loss") {
 		t.Fatalf("want only the advice to return the entries: %s", got)
 	}
-	u.Shell(strings.NewReplacer("FOLDER", "backups", "SHARE", "'my shop/share'").Replace(advice) +
+	u.Shell(strings.NewReplacer("FOLDER", "backups", "SHARE", "keys/share").Replace(advice) +
 		`; for f in logs/n1/*; do case $f in *end*) ;; *) cp $f "my shop/data/audit.log.0-${f#*audit.log.}";; esac; done`)
 	u.Shell("cloakroom audit verify" + withAuditorToken)
 	wantParts(t, u.Shell("cloakroom audit query --subject "+ada+withAuditorToken), "staff-1", "staff-2")

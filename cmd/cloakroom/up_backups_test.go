@@ -18,7 +18,7 @@ import (
 var timedBackups = []string{"--safe", "--backup-to", "backups", "--backup-every", "1s"}
 
 func restoreFlags(more ...string) []string {
-	return append(append([]string{"--restore", "backups", "--share-file", "lost/share", "--accept-unknown-erasures"}, timedBackups...), more...)
+	return append(append([]string{"--restore", "backups", "--share-file", "keys/share", "--accept-unknown-erasures"}, timedBackups...), more...)
 }
 
 // poll is upuser.Until for a condition that starts the program. It asks less often, and so leaves the processor to the node.
@@ -121,27 +121,26 @@ func TestACopyOfTheFolderDoesNotSpoilTheBackups(t *testing.T) {
 
 func TestUpNoticesALostDiskAndOneRestoreCommandLeavesNoFollowUpSteps(t *testing.T) {
 	u := longUpUser(t, testing.Short())
-	p := u.Up(append(timedBackups, "--init-once")...)
+	p := u.Up(timedBackups...)
 	cluster := u.clusterFingerprint()
 	u.Await(p, "The cluster's fingerprint is "+cluster+"\n")
 	ada := u.deposit()
 	p.End(syscall.SIGTERM)
 	u.Shell("mv 'my shop' lost")
 
-	u.Refused(u.Start(append(timedBackups, "--init-once", "--advertise", "localhost")...), cli.ExitFailed, " --advertise localhost --listen 127.0.0.1:")
+	u.Refused(u.Start(append(timedBackups, "--advertise", "localhost")...), cli.ExitFailed, " --advertise localhost --backup-every 1s")
 	u.isEmpty()
-	p = u.Up(timedBackups...)
-	u.Await(p, "--accept-unknown-erasures --safe --backup-to")
-	u.Await(p, "--cluster FINGERPRINT")
+	p = u.Up(append(timedBackups, "--init-once=false", "--share-file", "keys/second")...)
+	u.Await(p, "--restore backups --accept-unknown-erasures --share-file SHARE")
 	u.Await(p, "erased after the backup reappear")
 	u.wantBadBackups("may be lost or not mounted")
 	u.followBackups("mount the disk or run `cloakroom up NEW-FOLDER", func(command string) {
 		p.End(syscall.SIGTERM)
 		hints := command + u.Shell("cloakroom backup verify backups 2>&1 || cloakroom backup verify $(ls backups/*.tar | head -1) --cluster sha256:"+strings.Repeat("A", 43)+" 2>&1 || true")
-		if strings.Contains(hints, cluster) || strings.Count(hints, "--cluster") != 3 {
-			t.Errorf("want three hints without the backups' own fingerprint, got:\n%s", hints)
+		if strings.Contains(hints, cluster) || strings.Count(hints, "--cluster") != 2 {
+			t.Errorf("want two hints without the backups' own fingerprint, got:\n%s", hints)
 		}
-		flags := restoreFlags("--cluster", cluster, "--revoke-old-tokens", "--old-disks-wiped", "--expire-old-backups")
+		flags := restoreFlags("--old-disks-wiped")
 		u.Shell("rm -r 'my shop'")
 		for _, step := range []string{"The restore needs about", "the cluster is restored"} {
 			killed := u.Start(flags...)
@@ -175,7 +174,7 @@ func TestHealthListsTheStepsThatRemainAfterARestore(t *testing.T) {
 	p.End(syscall.SIGTERM)
 	u.Shell("mv 'my shop' lost")
 
-	p = u.Up(restoreFlags()...)
+	p = u.Up(restoreFlags("--revoke-old-tokens=false", "--expire-old-backups=false")...)
 	u.followBackups("once nobody is missing, let them be deleted in their turn with", u.expireOld)
 	u.followBackups("give the application its new app.token, then run", func(command string) {
 		u.wantOutput(command+" --token-file 'my shop/access.token' | wc -l", "5")

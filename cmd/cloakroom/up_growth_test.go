@@ -52,7 +52,7 @@ func TestTheCertificateNamesTheHostOfClusterListen(t *testing.T) {
 	u.Shell("sed -i '/^cluster/s/127.0.0.1/127.0.0.11/' 'my shop/node.yaml'")
 	p := u.Start("--listen", u.at("0.0.0.0"))
 	u.Await(p, "this node waits")
-	u.Shell("cloakroom unseal < 'my shop/share'")
+	u.Shell("cloakroom unseal < keys/share")
 	u.Ready(p)
 	u.resolves(u.deposit(), "--addr https://"+u.at("127.0.0.11"))
 }
@@ -60,10 +60,10 @@ func TestTheCertificateNamesTheHostOfClusterListen(t *testing.T) {
 func TestAShareCommandMustGiveTheShareToAcceptARestore(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	p := u.Up()
-	u.Shell("cloakroom backup save backup.tar --token-file 'my shop/operator.token'; cp 'my shop/share' .")
+	u.Shell("cloakroom backup save backup.tar --token-file 'my shop/operator.token'; cp keys/share .")
 	p.End(syscall.SIGKILL)
 	u.Shell("rm -r 'my shop'")
-	restore := []string{"--restore", "backup.tar", "--share-command", "false", "--accept-unknown-erasures"}
+	restore := []string{"--restore", "backup.tar", "--share-command", "false", "--cluster", u.signerOf("backup.tar"), "--backup-to", "none", "--accept-unknown-erasures"}
 	p = u.Start(restore...)
 	u.Await(p, "a share command has failed")
 	p.End(syscall.SIGKILL)
@@ -89,7 +89,7 @@ func TestAnUpNodeSwitchesToDualControlAsTheManualSays(t *testing.T) {
 	u.Shell(`grep end-single-person 'my shop/data/audit.log'; cloakroom status --token-file operator.token | grep 'one share'
 		cloakroom backup save backup.tar --token-file operator.token; cloakroom erase --yes --token-file eraser.token ` + erased)
 	u.fails("cloakroom principals create reader --role app --token-file access.token", "takes two people")
-	u.fails("cloakroom up new --restore backup.tar --share-file 'my shop/share' --memory-lock off --listen "+newUpUser(t).Addrs[0], "backup restore")
+	u.fails("cloakroom up new --restore backup.tar --share-file keys/share --backup-to none --memory-lock off --listen "+newUpUser(t).Addrs[0], "backup restore")
 
 	p.End(syscall.SIGTERM)
 	schema := upuser.WriteText(t, u.Home, "schema.yaml", "fields: [{name: email, type: email, purposes: [contact, ads], max_retention: 9y}]")
@@ -164,7 +164,7 @@ func TestDrainAndRemoveNameWhatStaysOnTheMachine(t *testing.T) {
 	u.Shell("cloakroom nodes drain n2 --cancel" + atLast)
 	for _, command := range []string{"drain n1 --no-wait", "drain n1", "remove n1"} {
 		got := u.Shell("cloakroom nodes " + command + atLast)
-		wantParts(t, got, "my shop/share", "my shop/access.token", "my shop/backup.token")
+		wantParts(t, got, "keys/share", "my shop/access.token", "my shop/backup.token")
 		wantParts(t, got, "--backup-to", u.Home+"/backups/")
 		if strings.Contains(got, "holds nothing") {
 			t.Errorf("%s: got %s", command, got)
@@ -173,7 +173,7 @@ func TestDrainAndRemoveNameWhatStaysOnTheMachine(t *testing.T) {
 
 	// The advice still works after the removal.
 	last.End(syscall.SIGTERM)
-	u.Shell("cp 'my shop/backup.token' n4; cp 'my shop/share' .")
+	u.Shell("cp 'my shop/backup.token' n4; cp keys/share .")
 	start("n4", addrs[0], "--backup-to", "backups", "--backup-every", "1s", "--share-file", "share")
 	u.Exports += "export CLOAKROOM_ADDR=https://" + addrs[0] + "\n"
 	u.deposit()

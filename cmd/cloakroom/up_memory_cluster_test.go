@@ -39,7 +39,7 @@ func (m *memoryMachines) enter(line string, more ...string) {
 	name, command, _ := strings.Cut(line, "$ ")
 	u := m.users[name]
 	if flags, isUp := strings.CutPrefix(command, "cloakroom up cloakroom-data "); isUp {
-		flags = strings.NewReplacer(name+".example.org", "127.0.0.1 --name "+name, "/mnt/backups", m.backups).Replace(flags)
+		flags = strings.NewReplacer(name+".example.org", "127.0.0.1 --name "+name, "/mnt/backups", m.backups, "/mnt/keys", "keys").Replace(flags)
 		m.nodes[name] = u.Start(append(strings.Fields(flags), more...)...)
 		return
 	}
@@ -122,7 +122,7 @@ func TestAnotherNodeLoadsTheBackupsOfAMachineThatIsGone(t *testing.T) {
 	second := m.users["n2"]
 	m.Shell("cp 'my shop/backup.token' 'my shop/operator.token' '" + second.Dir + "'")
 	m.enter(m.upCommand("n3"))
-	m.enter(m.upCommand("n2"), "--share-file", filepath.Join(m.Dir, "share"), "--memory-only", "--backup-to", m.backups)
+	m.enter(m.upCommand("n2"), "--share-file", filepath.Join(m.Home, upuser.Share), "--memory-only", "--backup-to", m.backups)
 	second.Await(m.nodes["n2"], "ready https")
 	atSecond := asOperator + " --addr " + second.Addrs[1] + " --fingerprint " + fingerprint
 	m.fails("cloakroom shards accept-loss --yes"+atSecond, "")
@@ -139,7 +139,7 @@ func TestNodeRunLoadsTheBackupsThatItsFileNames(t *testing.T) {
 	p.End(syscall.SIGTERM)
 	u.Shell("mv " + u.Shell(newestBackup) + " backups/renamed.tar; tar -cf backups/notes.tar 'my shop/node.yaml'")
 	run := func() *upuser.Program {
-		p := u.Background("cloakroom", "node", "run", "--config", "my shop/node.yaml", "--share-file", "my shop/share")
+		p := u.Background("cloakroom", "node", "run", "--config", "my shop/node.yaml", "--share-file", "keys/share")
 		u.Await(p, "ready http")
 		return p
 	}

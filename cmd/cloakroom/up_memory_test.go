@@ -20,7 +20,7 @@ const asAuditor = " --token-file 'my shop/auditor.token'"
 func memoryPage(t *testing.T) (blocks []string) {
 	text, err := os.ReadFile("../../docs/start/memory-only.md")
 	must(t, err)
-	paths := strings.NewReplacer("cloakroom-data", "'my shop'", "/mnt/backups", "backups")
+	paths := strings.NewReplacer("cloakroom-data", "'my shop'", "/mnt/", "")
 	for _, found := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
 		blocks = append(blocks, paths.Replace(found[1]))
 	}
@@ -128,9 +128,9 @@ func TestAMemoryOnlyNodeComesBackFromItsBackups(t *testing.T) {
 	// A restored node keeps the mode, and loads its own backups.
 	u.Shell("mv 'my shop' lost")
 	u.Refused(u.Start(append(restoreFlags(), "--memory-only")...), 2, "keeps the mode of its backup")
-	u.upWith(strings.Join(restoreFlags("--old-disks-wiped", "--expire-old-backups"), " "), "People are only in memory").End(syscall.SIGTERM)
+	u.upWith(strings.Join(restoreFlags("--old-disks-wiped"), " "), "People are only in memory").End(syscall.SIGTERM)
 	u.wantNoRecords("Birch", people*size)
-	u.upWith("--memory-only --share-file lost/share", "The people were loaded")
+	u.upWith("", "The people were loaded")
 	u.resolves(kept, "")
 	u.Shell("cloakroom health --wait" + asOperator)
 }
@@ -178,12 +178,12 @@ func TestAMemoryOnlyNodeDoesNotTakeAnEmptyBackupForItsNewest(t *testing.T) {
 
 	u.Shell("rm 'my shop/up.json'")
 	u.Refused(u.Start(), 2, "/backups/ again")
-	u.upWith("--backup-to backups", "which has 1").End(syscall.SIGTERM)
+	u.upWith("--backup-to backups --share-file "+upuser.Share, "which has 1").End(syscall.SIGTERM)
 	u.Shell(`rm 'my shop/up.json'; sed -i -E 's/, backups: "[^"]*"//' 'my shop/node.yaml'`) // as below level 10
 	u.Refused(u.Start(), 2, "give --memory-only and --backup-to FOLDER again")
 
 	u.Shell("rm 'my shop/backup.token'") // it now starts as the released nodes with recovery.mode none do
-	p = u.Up("--backup-to", "backups")
+	p = u.Up("--backup-to", "backups", "--share-file", upuser.Share)
 	u.fails("cloakroom health"+asOperator, "may have lost")
 	p.End(syscall.SIGTERM)
 	u.Refused(u.Start("--memory-only"), 1, "lacks people")

@@ -43,6 +43,16 @@ func newReleasedUser(t *testing.T, version string) *upUser {
 	return u
 }
 
+// signerOf returns the fingerprint of the cluster that has signed a backup.
+func (u *upUser) signerOf(backup string) string {
+	return u.Shell("cloakroom backup verify " + backup + " | grep -oE 'sha256:[A-Za-z0-9_-]+' | head -n 1")
+}
+
+// releasedRestoreFlags is restoreFlags for a folder that has its share inside, and was moved to lost.
+func (u *upUser) releasedRestoreFlags(more ...string) []string {
+	return append(restoreFlags("--share-file", "lost/share", "--cluster", u.signerOf("backups")), more...)
+}
+
 // replaceIn replaces pairs of old and new text in a file of the node's folder, and returns the result.
 func (u *upUser) replaceIn(name string, pairs ...string) string {
 	u.Helper()
@@ -140,7 +150,8 @@ func TestUpRestoresTheBackupsOfRelease050(t *testing.T) {
 	t.Parallel()
 	u := newReleasedUser(t, "0.5.0")
 	firstChange := u.Shell("mv 'my shop' lost; sed -n 2p changes.csv | cut -d, -f5")
-	u.Up("--restore", "backups", "--before", firstChange, "--share-file", "lost/share", "--accept-unknown-erasures")
+	u.Up("--restore", "backups", "--before", firstChange, "--share-file", "lost/share", "--accept-unknown-erasures",
+		"--cluster", u.signerOf("backups"), "--backup-to", "none", "--revoke-old-tokens=false")
 	u.wantPeople(releasedPeople, "--token-file lost/app.token")
 	u.wantOutput("cloakroom erase --status "+releasedID+"4", `"state":"scheduled"`)
 	u.wantOutput("cloakroom health --token-file 'my shop/operator.token' || true", "without a budget: privacy: ")
@@ -154,13 +165,13 @@ func TestARestoreOfRelease050GoesOnInTheSameFolder(t *testing.T) {
 	t.Parallel()
 	u := newReleasedUser(t, "0.5.0")
 	u.Shell("mv 'my shop' lost")
-	p := u.Up(restoreFlags("--revoke-old-tokens", "--old-disks-wiped")...)
+	p := u.Up(u.releasedRestoreFlags("--expire-old-backups=false", "--old-disks-wiped")...)
 	u.followBackups("let them be deleted in their turn with", u.expireOld)
 	u.fails("cloakroom backup save stray.tar --token-file lost/backup.token", "revoked")
 	u.Shell(`echo '{"name":"Dan"}' | cloakroom deposit`)
 	p.End(syscall.SIGTERM)
 	u.Shell("mv 'my shop' second")
-	p = u.Up(restoreFlags()...)
+	p = u.Up(u.releasedRestoreFlags()...)
 	u.Await(p, "has 5 people")
 	p.End(syscall.SIGTERM)
 }
@@ -296,7 +307,7 @@ func TestUpRestoresTheBackupsOfRelease070(t *testing.T) {
 	t.Parallel()
 	u := newReleasedUser(t, "0.7.0")
 	ada := u.Shell("mv 'my shop' lost; cat ada.id")
-	p := u.Up("--restore", "backups", "--share-file", "share", "--accept-unknown-erasures", "--backup-to", "backups")
+	p := u.Up("--restore", "backups", "--share-file", "share", "--accept-unknown-erasures", "--backup-to", "backups", "--cluster", u.signerOf("backups"))
 	wantParts(t, p.Out.String()+p.Log.String(), "every 12h", "kept for 45d", "api.listen was 127.0.0.1:24350", "has 4 people")
 	u.resolves(ada, "")
 	u.fails("cloakroom get $(cat dan.id)", "erased")
@@ -332,7 +343,7 @@ func TestAnUpgradedNodeAdvisesTheCommandThatFinishesTheUpgrade(t *testing.T) {
 	t.Parallel()
 	u := newReleasedUser(t, "0.5.0")
 	u.Shell("mv 'my shop' lost")
-	p := u.Up(restoreFlags()...)
+	p := u.Up(u.releasedRestoreFlags()...)
 	u.Await(p, "kept for 45d") // as on the lost node, although its backups do not record its set-up
 	u.followBackups("to give up the way back now", func(command string) { u.Shell(command + asOperator) })
 }

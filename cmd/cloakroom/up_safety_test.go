@@ -40,12 +40,10 @@ func TestUpRefusesBackupsThatCannotWork(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t)
 	for want, args := range map[string][]string{
-		"with --backup-to":    {"--safe"},
 		"outside it":          {"--backup-to", "my shop/backups"},
 		"no such file":        {"--backup-to", "unmounted/backups"},
 		"--backup-max-age":    {"--backup-to", "b", "--backup-max-age", "30"},
 		"belong to --restore": {"--old-disks-wiped"},
-		"--init-once and":     {"--init-once"},
 	} {
 		u.Refused(u.Start(args...), cli.ExitUsage, want)
 		u.isEmpty()
@@ -61,7 +59,7 @@ func TestUpSavesNoScheduleThatItHasGuessed(t *testing.T) {
 	u.Up("--backup-to", "backups", "--backup-every", "90m", "--backup-max-age", "365d").End(syscall.SIGTERM)
 	u.Shell("cd 'my shop'; rm up.json; mv backup.token right.token; echo out-of-date >backup.token")
 
-	p := u.Up("--backup-to", "backups")
+	p := u.Up("--backup-to", "backups", "--share-file", upuser.Share)
 	u.Await(p, "no backups are taken until the cluster says")
 	u.wantOutput("cat 'my shop/up.json'", `"backup_every": ""`, `"backup_max_age": ""`)
 
@@ -105,7 +103,7 @@ func TestASafeNodeSavesAndIsRestoredFromBeforeAMistake(t *testing.T) {
 	p.End(syscall.SIGKILL)
 
 	u.Shell("mv 'my shop' lost")
-	p = u.Up("--restore", "backups", "--before", before, "--share-file", "lost/share", "--accept-unknown-erasures", "--safe", "--backup-to", "new")
+	p = u.Up("--restore", "backups", "--before", before, "--share-file", "keys/share", "--accept-unknown-erasures", "--revoke-old-tokens=false", "--backup-to", "new")
 	u.Await(p, "only 1 people")
 	u.Await(p, "people=1 ")
 	u.resolves(ada, "")
@@ -129,7 +127,7 @@ func TestTheManualsCommandsMakeAllOlderBackupsUnreadable(t *testing.T) {
 	older := u.Shell(newestBackup)
 	u.Shell("cp " + older + " stray.tar")
 	u.Shell(strings.NewReplacer("cloakroom-data", "'my shop'", "/mnt/", "").Replace(strings.Split(section, "```")[1]))
-	u.fails("cloakroom backup verify stray.tar --share-file 'my shop'/share*", "opens with the shares")
+	u.fails("cloakroom backup verify stray.tar --share-file keys/share", "opens with the shares")
 	u.Shell("test ! -e " + older)
 }
 
@@ -143,9 +141,9 @@ func TestARestoreRehearsalDoesNotDisturbTheRunningOriginal(t *testing.T) {
 	must(t, err)
 	_, line, _ := strings.Cut(string(page), "\ncloakroom up rehearsal-data ")
 	line, _, _ = strings.Cut(line, " --listen ")
-	rehearsal, original := newUpUser(t), u.Shell("cp 'my shop/share' .; pwd")
+	rehearsal, original := newUpUser(t), u.Home
 	rehearsal.Shell("ln -s '" + original + "' original")
-	rehearsal.Up(strings.Fields(strings.NewReplacer("/mnt/keys", "original", "/mnt", "original").Replace(line))...)
+	rehearsal.Up(strings.Fields(strings.NewReplacer("/mnt", "original").Replace(line))...)
 	rehearsal.resolves(ada, "")
 	rehearsal.fails("cloakroom resolve --field email --token-file 'original/my shop/app.token' "+ada, "token")
 	wantParts(t, rehearsal.Shell("cloakroom health"+asOperator), "the original still runs, leave that folder alone", "no cluster still runs on it")

@@ -39,7 +39,7 @@ memory: { lock: off, limit: 64MiB }
 log: { level: warn }
 `
 
-// withTwoShards fills the folder as the first run of up would, but with 2 shards instead of 16. Each shard adds to
+// withTwoShards fills the folder as a first run of up with --safe=false would, but with 2 shards instead of 16. Each shard adds to
 // the cost of every start, backup and rotation. Tests of the first run itself do without this.
 func (u *upUser) withTwoShards() *upUser { return u.withAppBudgets(upcmd.AppBudget) }
 
@@ -51,7 +51,8 @@ func (u *upUser) withAppBudgets(budgets ...string) *upUser {
 	made, err := node.Init(cfg)
 	must(u.T, err)
 	defer made.Close()
-	made.Shares[0].Use(func(text []byte) { upuser.WriteText(u.T, u.Dir, "share", string(text)+"\n") })
+	made.Shares[0].Use(func(text []byte) { upuser.WriteText(u.T, u.Home, upuser.Share, string(text)+"\n") })
+	upuser.WriteText(u.T, u.Dir, "up.json", fmt.Sprintf(`{"share_file": %q}`, filepath.Join(u.Home, upuser.Share)))
 	for _, role := range made.Tokens {
 		role.Token.Use(func(text []byte) { upuser.WriteText(u.T, u.Dir, role.Principal+".token", string(text)+"\n") })
 	}
@@ -84,7 +85,8 @@ func TestUpPrintsCommandsThatWork(t *testing.T) {
 		u := newUpUser(t)
 		_, port, _ := net.SplitHostPort(u.Addrs[0])
 		schema := upuser.WriteText(t, u.Home, "schema.yaml", shopSchema)
-		p := u.Background("locking", "8192", "cloakroom", "up", "my shop", "--listen", host+":"+port, "--schema", schema)
+		p := u.Background("locking", "8192", "cloakroom", "up", "my shop", "--listen", host+":"+port, "--schema", schema,
+			"--share-file", upuser.Share, "--backup-to", "none")
 		if got := u.Shell(u.Ready(p)); !strings.Contains(got, "ada@example.org") || !strings.Contains(got, "the cluster is well") {
 			t.Errorf("at %s the printed commands gave:\n%s", host, got)
 		}
@@ -120,8 +122,8 @@ func TestAnotherUserIsToldToGiveTheFingerprintThatUpPrinted(t *testing.T) {
 func TestUpExplainsTheShareBeforeItUsesTheWord(t *testing.T) {
 	t.Parallel()
 	banner := newUpUser(t).Up().Out.String()
-	before, after, _ := strings.Cut(banner, "The share is the secret that unlocks the data.")
-	if strings.Contains(before, " share") || !strings.Contains(after, "your copy of the share") {
+	before, after, _ := strings.Cut(banner, "The share is the secret that unlocks the data and the backups.")
+	if strings.Contains(before, " share") || !strings.Contains(after, "Copy both to another machine") {
 		t.Errorf("want the explanation first:\n%s", banner)
 	}
 }
@@ -180,29 +182,6 @@ func TestUpKeepsItsDataAndSyncsTheSchema(t *testing.T) {
 	u.Shell(`echo '{"phone":"+442079460000"}' | cloakroom deposit`) // the token also covers fields that were added later
 }
 
-func TestUpRunsWithItsShareElsewhere(t *testing.T) {
-	t.Parallel()
-	u := newUpUser(t).withTwoShards()
-	p := u.Up()
-	u.Await(p, "move the file to another disk and name it with --share-file")
-	id := u.deposit()
-	p.End(syscall.SIGTERM)
-	u.Shell("mv 'my shop/share' moved")
-
-	p = u.Up("--share-file", "moved")
-	u.resolves(id, "")
-	if p.End(syscall.SIGTERM); strings.Contains(p.Out.String(), "unlocks the data") {
-		t.Errorf("it still warns of the share:\n%s", &p.Out)
-	}
-
-	p = u.Start()
-	u.Await(p, "waits for: cloakroom unseal --addr "+u.Addrs[1])
-	u.Await(p, "this node waits")
-	u.Shell("cloakroom unseal < moved")
-	u.Ready(p)
-	u.resolves(id, "")
-}
-
 func TestUpDoesNotUnsealItselfAfterAnOperatorSealsIt(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t).withTwoShards()
@@ -211,7 +190,7 @@ func TestUpDoesNotUnsealItselfAfterAnOperatorSealsIt(t *testing.T) {
 	u.Shell("cloakroom seal --token-file 'my shop/operator.token'")
 	u.Await(p, "custodians open it with")
 	u.Await(p, "this node waits")
-	u.Shell("cloakroom unseal < 'my shop/share'")
+	u.Shell("cloakroom unseal < keys/share")
 	upuser.Until(t, "the second banner", func() bool { return strings.Count(p.Out.String(), "In the same folder") == 2 })
 	u.resolves(id, "")
 }
@@ -234,7 +213,7 @@ func TestUpGrowsToThreeNodes(t *testing.T) {
 	upuser.WriteText(t, u.Dir, "node.yaml", strings.Replace(string(config), u.Addrs[2], at(1, u.Addrs[2]), 1))
 	p = u.Start()
 	u.Await(p, "cloakroom unseal")
-	u.Shell("cloakroom unseal < 'my shop/share'")
+	u.Shell("cloakroom unseal < keys/share")
 	u.Ready(p)
 	u.Shell("cloakroom join-token create --token-file 'my shop/operator.token' --count 2 --out join.token")
 	for n := 2; n <= 3; n++ {
@@ -268,9 +247,9 @@ func TestUpStartsFromACopyOfItsFolder(t *testing.T) {
 	p := u.Up()
 	id := u.deposit()
 	p.End(syscall.SIGTERM)
-	u.Shell("tar --exclude share -czf backup.tar.gz 'my shop'; cp 'my shop/share' kept")
+	u.Shell("tar -czf backup.tar.gz 'my shop'")
 	u.Up().End(syscall.SIGTERM) // the backup is older than the last start
-	u.Shell("rm -r 'my shop'; tar -xzf backup.tar.gz; test ! -e 'my shop/share'")
+	u.Shell("rm -r 'my shop'; tar -xzf backup.tar.gz; mv keys/share kept")
 	u.Up("--share-file", "kept")
 	u.resolves(id, "")
 }
@@ -279,15 +258,14 @@ func TestUpStartsFromACopyOfItsFolder(t *testing.T) {
 func TestUpRestoresABackup(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	p := u.Up()
-	u.Await(p, "another machine")
 	id, erased := u.deposit(), u.deposit()
 	// A spent budget must not stop the erasure that is repeated after the restore.
 	u.Shell("cloakroom principals budget app --erase-budget 1/1h --token-file 'my shop/access.token'; cloakroom erase --yes " + u.deposit())
 	u.Shell("cloakroom erase --yes " + erased + " 2>&1 | grep 'erase budget 1/1h'")
-	u.Shell(`mkdir backups; cp 'my shop/share' replaced
-		cloakroom keys rekey --replace --share-file 'my shop/share' --token-file 'my shop/operator.token'
+	u.Shell(`mkdir backups; cp keys/share replaced
+		cloakroom keys rekey --replace --share-file keys/share --token-file 'my shop/operator.token'
 		cloakroom keys show --wait --token-file 'my shop/operator.token'
-		cp 'my shop/share' 'my shop/app.token' .
+		cp keys/share keys/share.fingerprint 'my shop/app.token' .; cp share.fingerprint replaced.fingerprint
 		for i in 1 2; do cloakroom backup save backups --keep 1 --token-file 'my shop/operator.token'; done
 		timers=; for i in 1 2 3; do cloakroom backup save backups --keep 1 --token-file 'my shop/operator.token' & timers="$timers $!"; done
 		for timer in $timers; do wait $timer || true; done; cloakroom backup verify backups
@@ -300,14 +278,14 @@ func TestUpRestoresABackup(t *testing.T) {
 		cp -R backups cut; truncate -s -2000 cut/later.tar
 		if cloakroom backup verify cut; then exit 1; fi`)
 	p.End(syscall.SIGKILL)
-	restore := []string{"--restore", "backups", "--share-file", "share"}
+	restore := []string{"--restore", "backups", "--share-file", "share", "--backup-to", "none", "--revoke-old-tokens=false"}
 	u.Refused(u.Start(restore...), cli.ExitUsage, "not empty")
 	u.Shell("rm -r 'my shop'")
 	u.Refused(u.Start(restore[:2]...), cli.ExitUsage, "--share-file")
 	u.Refused(u.Start(append(restore, "--backup-to", "new", "--cluster", "sha256:"+strings.Repeat("A", 43))...), cli.ExitFailed, "another cluster")
 	u.isEmpty()
 	u.Shell("test ! -e new")
-	u.Refused(u.Start("--restore", "backups", "--share-file", "replaced"), cli.ExitFailed, "when the backup was taken")
+	u.Refused(u.Start("--restore", "backups", "--share-file", "replaced", "--backup-to", "none"), cli.ExitFailed, "when the backup was taken")
 
 	p = u.Up(restore...)
 	u.Await(p, "Copied backups/later.tar")
@@ -326,9 +304,9 @@ func TestUpRefusesToCreateANewClusterIfItsDataFolderIsMissing(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t).withTwoShards()
 	u.Up().End(syscall.SIGTERM)
-	before := u.Shell("mv 'my shop/data' elsewhere; cat 'my shop/share'")
+	before := u.Shell("mv 'my shop/data' elsewhere; cat keys/share")
 	u.Refused(u.Start(), cli.ExitFailed, "there is no folder")
-	if u.Shell("cat 'my shop/share'") != before {
+	if u.Shell("cat keys/share") != before {
 		t.Error("the share was replaced")
 	}
 }
@@ -367,20 +345,21 @@ func TestUpRefusesBadFlagsBeforeItFounds(t *testing.T) {
 	upuser.WriteText(t, u.Home, "json.yaml", "fields:\n  - {name: a, type: json, purposes: [p], max_retention: 1y, search: partial}\n")
 	for args, want := range map[string]string{
 		"--listen 8200": "want HOST:PORT", "--listen 127.0.0.1:0": "from 1 to 65533", "--memory-lock maybe": "want auto",
-		"--schema empty.yaml": "is empty", "--schema half.yaml": "line 2", "--schema json.yaml": "search", "--share-file share": "no node yet",
+		"--schema empty.yaml": "is empty", "--schema half.yaml": "line 2", "--schema json.yaml": "search",
 		"--advertise n1:8202": "without a port", "--advertise 0.0.0.0": "DNS name or IP", "--advertise 127.0.0.2": "cannot reach --listen", "--api-name a/b": "--api-name",
-		"--name N1": "--name", "--join-token-file x": "--advertise", "--join-token-file x --restore y": "leave out", "--share-file a --share-command b": "choose one",
+		"--name N1": "--name", "--join-token-file x": "--advertise", "--join-token-file x --restore y": "leave out",
 	} {
 		u.Refused(u.Start(strings.Fields(args)...), cli.ExitUsage, want)
 		u.isEmpty()
 	}
-	u.Refused(u.Background("locking", "0", "cloakroom", "up", "my shop", "--listen", u.Addrs[0]), cli.ExitFailed, "--memory-lock off")
+	u.Refused(u.Background("locking", "0", "cloakroom", "up", "my shop", "--listen", u.Addrs[0], "--share-file", upuser.Share, "--backup-to", "none"),
+		cli.ExitFailed, "--memory-lock off")
 	u.isEmpty()
 }
 
 func TestUpStartsCleanlyAfterAKillDuringClusterCreation(t *testing.T) {
 	t.Parallel()
-	for _, after := range []string{".cloakroom-founding", "share", "data", "data/keyring.age", "data/shards"} {
+	for _, after := range []string{".cloakroom-founding", "up.json", "../keys/share", "data", "data/keyring.age", "data/shards"} {
 		t.Run(after, func(t *testing.T) {
 			if testing.Short() && after != "data" {
 				t.Skip("long: each moment starts a real node twice")
@@ -477,7 +456,7 @@ func TestUpNamesTheEarlierTimeUntilItHasAcceptedARehearsalsBackup(t *testing.T) 
 	}
 	wantWarnings := func(want int, flags ...string) {
 		t.Helper()
-		p := u.Up(append(flags, "--share-file", "share")...)
+		p := u.Up(append(flags, "--share-file", upuser.Share, "--backup-to", "none")...)
 		if !slices.Contains(flags, "--accept-unknown-erasures") {
 			u.wantOutput("cloakroom health"+asOperator+" || true", warning)
 		}
@@ -486,9 +465,8 @@ func TestUpNamesTheEarlierTimeUntilItHasAcceptedARehearsalsBackup(t *testing.T) 
 			t.Errorf("with %v, want the warning %d times:\n%s", flags, want, text)
 		}
 	}
-	u.Shell("cp 'my shop/share' share")
 	replaceByBackup(u.Up(), "original.tar")
-	replaceByBackup(u.Up("--restore", "original.tar", "--share-file", "share", "--accept-unknown-erasures"), "rehearsal.tar")
+	replaceByBackup(u.Up("--restore", "original.tar", "--share-file", upuser.Share, "--backup-to", "none", "--accept-unknown-erasures"), "rehearsal.tar")
 
 	wantWarnings(1, "--restore", "rehearsal.tar")
 	wantWarnings(1)

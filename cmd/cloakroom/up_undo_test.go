@@ -214,5 +214,5 @@ func TestKeyRotationWarnsThatRevertCannotUseOlderBackups(t *testing.T) {
 		t.Errorf("got %v, want a time after %v", got, began)
 	}
 	u.wantOutput("cloakroom settings set keys.rotate_every 90d 2>&1"+asOperator, "ends the undo")
-	u.wantOutput("cloakroom keys rekey --replace --share-file 'my shop/share' 2>&1"+asOperator, "ends the undo")
+	u.wantOutput("cloakroom keys rekey --replace --share-file keys/share 2>&1"+asOperator, "ends the undo")
 }

@@ -145,7 +145,7 @@ func contentWarnings(s *sysapi.BackupStore) (list []cluster.Warning) {
 		list = append(list, cluster.Warning{Kind: healthcode.BackupMixed.String(),
 			Text: "this cluster began empty beside the backups of another in " + s.Name + ", so its data disk may be lost or not mounted",
 			Action: "stop this node, and mount the disk or run `cloakroom up NEW-FOLDER --restore " + shellWord(s.Name) +
-				" --cluster FINGERPRINT --share-file SHARE`, with the fingerprint that you noted for the lost cluster; if you meant to begin anew, move the older backups to another folder"})
+				" --share-file SHARE --backup-to " + shellWord(s.Name) + "`, with the share of the lost cluster; if you meant to begin anew, move the older backups to another folder"})
 	}
 	if s.Diverged > 0 {
 		list = append(list, cluster.Warning{Kind: healthcode.BackupMixed.String(),

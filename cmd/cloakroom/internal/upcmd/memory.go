@@ -65,7 +65,7 @@ func (s *settings) checkMissing(asked settings) error {
 	if saysMode && asked.BackupTo != "" {
 		return nil
 	}
-	return cli.Usagef("%s is missing, and this node keeps people only in memory and in its backups: give --memory-only and --backup-to %s again",
+	return cli.Usagef("%s is missing, and this node keeps people only in memory and in its backups: give --memory-only and --backup-to %s again, and --share-file",
 		s.folder.path(settingsFile), quote(cmp.Or(file.Recovery.Backups, "FOLDER")))
 }
 
