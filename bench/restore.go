@@ -171,7 +171,8 @@ func (n *node) restart(ctx context.Context) error {
 
 func (n *node) restore(ctx context.Context, file backupFile) (err error) {
 	c := n.cluster
-	command := []string{c.program, "up", n.folder(), "--listen", n.api, "--restore", file.File, "--share-file", c.path("init/share-1"), "--accept-unknown-erasures"}
+	command := []string{c.program, "up", n.folder(), "--listen", n.api, "--restore", file.File, "--share-file", c.path("init/share-1"),
+		"--cluster", file.Cluster, "--backup-to", "none", "--accept-unknown-erasures"}
 	if c.run.unlocked {
 		command = append(command, "--memory-lock", "off")
 	}
@@ -256,6 +257,7 @@ func callPeer(ctx context.Context, t *target, command ...string) (any, error) {
 // backupFile is a part of the output of `backup save --json`.
 type backupFile struct {
 	File     string
+	Cluster  string // its fingerprint
 	Bytes    int64
 	Subjects int
 }

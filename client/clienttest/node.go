@@ -23,7 +23,7 @@ type NodeConfig struct {
 	Program string   // its path; "": the variable CLOAKROOM_PROGRAM, or cloakroom on PATH
 	Schema  string   // the path of a schema file; "": the fields of `cloakroom dev`
 	Budgets []string // for the token, such as "100/1m"
-	Safe    bool     // the token has only the rights and budgets of `cloakroom up --safe`, so it cannot erase at once
+	Safe    bool     // the token has only the rights and budgets of the app.token of `cloakroom up`, so it cannot erase at once
 }
 
 // Node is a real node that keeps nothing on disk.

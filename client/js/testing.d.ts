@@ -6,7 +6,7 @@ export interface NodeOptions {
   program?: string;
   /** The path of a schema file. Default: the fields of `cloakroom dev`. */
   schema?: string;
-  /** Gives the token the grant and budgets that it has under `cloakroom up --safe`. Default: false. */
+  /** Gives the token the grant and budgets of the `app.token` of `cloakroom up`. Default: false. */
   safe?: boolean;
   /** Budgets for the token, such as "100/1m". Default: none. */
   budget?: string | readonly string[];

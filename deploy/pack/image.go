@@ -59,6 +59,7 @@ func imageRoot(p *program, m *manual) folder {
 	root := folder{
 		"var/lib/cloakroom": {mode: fs.ModeDir | 0o700, owner: imageUser},
 		"backups":           {mode: fs.ModeDir | 0o700, owner: imageUser}, // a new volume takes the owner of its mount point
+		"keys":              {mode: fs.ModeDir | 0o700, owner: imageUser},
 		"run/cloakroom":     {mode: fs.ModeDir | 0o700, owner: imageUser},
 		"etc/cloakroom":     {mode: fs.ModeDir | 0o755},
 		"etc/passwd":        {data: fmt.Appendf(nil, "root:x:0:0::/:/sbin/nologin\ncloakroom:x:%d:%[1]d::/var/lib/cloakroom:/sbin/nologin\n", imageUser)},

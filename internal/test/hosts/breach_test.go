@@ -24,7 +24,7 @@ func TestIntegrationTheBreachGuideListsAffectedPeopleInFiveCommands(t *testing.T
 		t.Errorf("the page has %d commands", n)
 	}
 	upuser.WriteText(t, u.Home, "schema.yaml", "fields: [{name: email, type: email, purposes: [contact, newsletter], max_retention: 1y}]\n")
-	upWith(u, program(t, ""), "cloakroom-data --safe --backup-to none --schema schema.yaml")
+	upWith(u, program(t, ""), "cloakroom-data --share-file share --backup-to none --schema schema.yaml")
 	u.Exports += "export PATH='" + filepath.Dir(program(t, "")) + ":" + os.Getenv("PATH") + "'\n"
 	u.Shell(`export CLOAKROOM_TOKEN_FILE=cloakroom-data/app.token
 for who in plain objected held restricted leaving erased unread; do echo '{"email":"'$who'@example.org"}' | cloakroom deposit >$who; done

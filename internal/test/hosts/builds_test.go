@@ -36,7 +36,7 @@ func TestIntegrationOtherBuildWithoutWiping(t *testing.T) {
 	integration(t)
 	u := upuser.New(t)
 	for program, warns := range map[string]bool{buildWith(t, "GOEXPERIMENT="): true, buildWith(t, "GOEXPERIMENT=runtimesecret"): false} {
-		p := upWith(u, program, "data")
+		p := upWith(u, program, "data --share-file share --backup-to none")
 		for _, text := range []string{u.Shell(program + " health --wait --token-file data/operator.token"),
 			u.Shell(program + " node check-config --config data/node.yaml 2>&1"), p.Log.String()} {
 			if strings.Contains(text, "make install") != warns {
@@ -54,15 +54,15 @@ func TestIntegrationOtherBuildForArm64(t *testing.T) {
 	deposit := func(program, folder, name string) string {
 		return u.Shell(`echo '{"display_name":"` + name + `"}' | ` + program + " deposit --token-file " + folder + "/app.token")
 	}
-	p := upWith(u, native, "first")
+	p := upWith(u, native, "first --share-file share --backup-to none")
 	ids := deposit(native, "first", "Ada")
 	u.Shell("mkdir backups; " + native + " backup save backups --token-file first/operator.token")
 	p.End(syscall.SIGTERM)
 
-	p = upWith(u, arm, "second --restore backups --share-file first/share --accept-unknown-erasures")
+	p = upWith(u, arm, "second --restore backups --share-file share --backup-to none --accept-unknown-erasures")
 	ids += " " + deposit(arm, "second", "Grace")
 	p.End(syscall.SIGKILL)
-	upWith(u, arm, "second --share-file first/share")
+	upWith(u, arm, "second")
 	if got := u.Shell(arm + " resolve --field display_name --token-file second/app.token " + ids); !strings.Contains(got, "Ada") || !strings.Contains(got, "Grace") {
 		t.Errorf("after a restore and a restart: %s", got)
 	}

@@ -17,7 +17,7 @@ func TestIntegrationTheGuideToACustomersRightsRequestWorksAsWritten(t *testing.T
 	u, page := upuser.New(t), ReadRunbook(t, "../../../docs/govern/rights.md")
 	block := func(n int) string { return page.Take(t, "Answer a customer's call", n).Script }
 	upuser.WriteText(t, u.Home, "schema.yaml", "fields: [{name: email, type: email, purposes: [contact], max_retention: 1y, unique: true}]\n")
-	upWith(u, program(t, ""), "cloakroom-data --safe --backup-to none --schema schema.yaml")
+	upWith(u, program(t, ""), "cloakroom-data --share-file share --backup-to none --schema schema.yaml")
 	u.Exports += "export PATH='" + filepath.Dir(program(t, "")) + ":" + os.Getenv("PATH") + "'\n"
 	id := u.Shell(`echo '{"email":"nora@example.org"}' | cloakroom deposit --token-file cloakroom-data/app.token | tee id; echo nora@example.org >address`)
 	find := "{ " + block(2) + "} <address\n"

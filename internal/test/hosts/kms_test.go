@@ -62,7 +62,7 @@ func TestIntegrationShareInACloudKMS(t *testing.T) {
 	addrs, err := ports.Free(3)
 	must(t, err)
 	// Debian's version ignores AWS_ENDPOINT_URL, so the recipe's commands get the flag.
-	local := strings.NewReplacer("/etc/cloakroom", f.Dir, "/run/share", f.Dir+"/share", "aws kms", "/usr/bin/aws --endpoint-url "+server.URL+" kms")
+	local := strings.NewReplacer("/etc/cloakroom", f.Dir, "/mnt/keys", f.Dir+"/keys", "/mnt/backups", "none", "/run/share", f.Dir+"/share", "aws kms", "/usr/bin/aws --endpoint-url "+server.URL+" kms")
 	shell := func(script string) *exec.Cmd {
 		cmd := exec.Command("sh", "-ec", local.Replace(script))
 		cmd.Dir, cmd.Env = f.Dir, []string{"PATH=" + filepath.Dir(f.Program) + ":/usr/bin:/bin", "HOME=" + f.Dir, "RUNTIME_DIRECTORY=" + f.Dir,
@@ -83,9 +83,10 @@ func TestIntegrationShareInACloudKMS(t *testing.T) {
 		return p
 	}
 
+	do("mkdir /mnt/keys")
 	p := up("", "ready http")
 	resolve := "cloakroom resolve --field display_name " + do(`echo '{"display_name":"Ada"}' | cloakroom deposit`) + " | grep Ada"
-	do("cloakroom backup save backup.tar --token-file cloakroom-data/operator.token; cp cloakroom-data/share /run/share")
+	do("cloakroom backup save backup.tar --token-file cloakroom-data/operator.token; cp /mnt/keys/share /run/share")
 	do(keysBlocks(t, "With a cloud KMS")[0])
 	do(page[1])
 	do("if grep -rl cloakroom-share-1. .; then exit 1; fi")

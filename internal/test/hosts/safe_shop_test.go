@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// safeShop is the node that the manual recommends, `up --safe`, with three customers whom careless code harms.
+// safeShop is the node that the manual recommends, that of `up`, with three customers whom careless code harms.
 type safeShop struct {
 	URL, Token string
 	// Objected is Nora Berg, nora@example.org. She has objected to the newsletter, and must keep her name and her login.

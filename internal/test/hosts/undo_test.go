@@ -26,7 +26,7 @@ func TestTheUndoGuideRevertsAScriptsChangesAndKeepsLaterOnes(t *testing.T) {
 	cloakroom, backups, r := program(t, ""), t.TempDir(), &guideReader{folder: t.TempDir()}
 	r.env = []string{"PATH=" + filepath.Dir(cloakroom) + ":" + os.Getenv("PATH"), "HOME=" + r.folder, "XDG_CONFIG_HOME=" + r.folder, "no_proxy=*",
 		"CLOAKROOM_ADDR=http://" + addrs[0], "CLOAKROOM_OPERATOR_ADDR=" + addrs[1]}
-	node := start(t, r.command(cloakroom, "up", "cloakroom-data", "--safe", "--backup-to", backups, "--listen", addrs[0], "--memory-lock", "off"))
+	node := start(t, r.command(cloakroom, "up", "cloakroom-data", "--share-file", "share", "--backup-to", backups, "--listen", addrs[0], "--memory-lock", "off"))
 	node.AwaitLine(t, "ready http", defaultTimeout)
 	defer func() { must(t, node.Stop(defaultTimeout)) }() // after a kill, the backup that follows the revert could still be writing
 	enter := func(command, want string) {

@@ -54,7 +54,8 @@ func TestUpGrowsAndRestoresInEightCommands(t *testing.T) {
 		m.Node(name)
 		must(t, os.MkdirAll(filepath.Join(m.Dir, "homes", name), 0o700))
 	}
-	m.enter("n1", "cloakroom up cloakroom-data --safe --backup-to /mnt/backups")
+	m.enter("n1", "mkdir /mnt/keys")
+	m.enter("n1", "cloakroom up cloakroom-data --share-file /mnt/keys/share --backup-to /mnt/backups")
 	id := m.enter("n1", `echo '{"display_name":"Ada"}' | cloakroom deposit --token-file cloakroom-data/app.token`)
 	resolveEverywhere := func() {
 		t.Helper()
@@ -71,14 +72,14 @@ func TestUpGrowsAndRestoresInEightCommands(t *testing.T) {
 		m.running[name].Kill()
 		m.enter(name, "cloakroom up cloakroom-data") // the flags were saved
 	}
-	m.enter("n1", `mkdir /mnt/keys; cp cloakroom-data/share /mnt/keys
-		export CLOAKROOM_TOKEN_FILE=cloakroom-data/operator.token; cloakroom health --wait --nodes 3
+	m.enter("n1", `export CLOAKROOM_TOKEN_FILE=cloakroom-data/operator.token; cloakroom health --wait --nodes 3
 		for try in $(seq 300); do cloakroom backup verify /mnt/backups | grep " 1 people" && break; done`)
 	for _, name := range names {
 		m.running[name].Kill()
 		m.enter(name, "rm -r ./*")
 	}
 	m.follow("Restore three nodes", 7, m.steps("Grow to three nodes")[1:]...)
+	m.enter("app", "cp ../n1/cloakroom-data/app.token .")
 	resolveEverywhere()
 }
 

@@ -37,8 +37,7 @@ func TestPackagedSystemdUnitForUpInstallsAndRestoresAsDocumented(t *testing.T) {
 	s.do("n1", unplug+"systemctl is-active cloakroom-up; systemctl restart cloakroom-up")
 	s.await("n1", "(/usr/local/bin/cloakroom health --backups --token-file ~monitor/operator.token || true) | grep 'may not be mounted'")
 	s.do("n1", plug+"systemctl start mnt-backups.mount")
-	s.do("n1", `systemctl stop cloakroom-up; install -D -o cloakroom -m 600 /var/lib/cloakroom-up/share /mnt/keys/share
-		rm -r /var/lib/cloakroom-up`)
+	s.do("n1", "systemctl stop cloakroom-up; rm -r /var/lib/cloakroom-up")
 
 	// Without a cluster, it needs the disk, even if it could write into the mount point.
 	const refused = "if systemctl start cloakroom-up; then exit 1; fi; systemctl stop cloakroom-up\n"

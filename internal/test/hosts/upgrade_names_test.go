@@ -16,7 +16,7 @@ func TestIntegrationAddressesAreRemovedFromNames(t *testing.T) {
 	integration(t, "jq")
 	t.Parallel()
 	u, markers := upuser.New(t), ""
-	upWith(u, program(t, ""), "cloakroom-data --safe --backup-to none")
+	upWith(u, program(t, ""), "cloakroom-data --share-file share --backup-to none")
 	u.Exports += "export CLOAKROOM_TOKEN_FILE=cloakroom-data/app.token PATH='" + filepath.Dir(program(t, "")) + ":" + os.Getenv("PATH") + "'\n"
 	for _, person := range []string{`"display_name":"nora@example.org"`, `"display_name":"Ivo @ home"`, `"phone":"+49301234567"`} {
 		id, err := cloakroom.ParsePseudonym([]byte(u.Shell(`echo '{"email":"kept@example.org",` + person + `}' | cloakroom deposit`)))

@@ -71,9 +71,10 @@ export async function startProvider(t, gatewayURL, accounts = sampleAccounts()) 
 }
 
 /** Runs `up` in the folder `cloakroom-data` of a workplace, and returns the node's addresses. */
-export async function startNode(place, flags = "") {
+export async function startNode(place, backups = "none") {
   const api = await freeAddress(3);
-  await place.start(`up cloakroom-data --listen ${api} --memory-lock off ${flags}`.trim()).printed(/^ready (\S+)/m);
+  const flags = `--share-file cloakroom-share --backup-to ${backups} --listen ${api} --memory-lock off`;
+  await place.start(`up cloakroom-data ${flags}`).printed(/^ready (\S+)/m);
   return { api, operator: `127.0.0.1:${Number(portOf(api)) + 1}` };
 }
 

@@ -71,8 +71,7 @@ export async function startGuide(t, page, { servers, accounts, ports }) {
   const place = workplace(t);
   const [gatewayPort, port] = [portOf(await freeAddress()), portOf(await freeAddress())];
   const url = `http://id.shop.localhost:${gatewayPort}`;
-  const flags = "--safe --backup-to backups --init-once";
-  const [provider, node] = await Promise.all([startProvider(t, url, accounts), startNode(place, flags)]);
+  const [provider, node] = await Promise.all([startProvider(t, url, accounts), startNode(place, "backups")]);
   const { files, entries } = readGuide(page, {
     "127.0.0.1:8200": node.api,
     "https://login.example.org": provider.issuer,

@@ -68,7 +68,7 @@ def start_node(
         budget: Budgets for the token, such as "100/1m".
         program: The path of the program. The default is the variable CLOAKROOM_PROGRAM, or `cloakroom` on PATH.
         sealed: The option `sealed` of the node's client.
-        safe: Give the token the grant and the budgets of `cloakroom up --safe`. It then cannot erase at once.
+        safe: Give the token the grant and the budgets of the app.token of `cloakroom up`. It then cannot erase at once.
     """
     program = os.fspath(program or os.environ.get("CLOAKROOM_PROGRAM") or "cloakroom")
     # The system closes the node's standard input when this process ends, however it ends.

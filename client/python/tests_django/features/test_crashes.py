@@ -129,6 +129,7 @@ class OfTheNode(Whole, TransactionTestCase):
 
     def start(self):
         args = ["cloakroom", "up", self.folder, "--listen", os.environ["CLOAKROOM_ADDR"], "--schema", "schema.yaml"]
+        args += ["--share-file", self.folder.with_name("share"), "--backup-to", "none"]
         env = {**os.environ, "XDG_CONFIG_HOME": str(self.folder.parent)}
         node = self.stack.enter_context(
             subprocess.Popen(args, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)

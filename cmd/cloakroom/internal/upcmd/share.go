@@ -1,6 +1,7 @@
 package upcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -52,12 +53,12 @@ func (s *settings) checkNewShare(path string) error {
 // sharePath returns where the node's share is, or was last. It returns "" if the node knows no such place.
 func (s *settings) sharePath(flag string) string {
 	switch {
-	case flag != "":
+	case exists(flag), cli.IsPipe(flag):
 		return flag
-	case exists(s.folder.Share()):
+	case exists(s.folder.Share()): // a unit may name the path before the share has moved there
 		return s.folder.Share()
 	}
-	return s.ShareFile
+	return cmp.Or(flag, s.ShareFile)
 }
 
 // shareInFolder returns the path of a share that lies in the node's folder, or "". inUse is the result of sharePath.

@@ -179,7 +179,7 @@ def _warn_of_budgets(tables: Mapping[str, Any], entering: _Moves) -> None:
     everybody = sum(rows.count() for rows in tables.values())
     for verb, people, budget in ("changes", changed, _SAFE_CHANGES), ("reads", everybody, _SAFE_READS):
         if people > budget:
-            text = f"This move {verb} up to {people} people, and the budget of `up --safe` is {budget} an hour."
+            text = f"This move {verb} up to {people} people, and the default budget is {budget} an hour."
             warnings.warn(f"{text} {_RAISE_BUDGET}", RuntimeWarning, stacklevel=1)
 
 
