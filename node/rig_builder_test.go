@@ -227,9 +227,13 @@ func (s *testCluster) joinerConfig(name string, token []byte) node.Config {
 // token creates a join token at the first node.
 func (s *testCluster) token() []byte {
 	s.t.Helper()
+	maker := "operator"
+	if !s.node.DirectoryView().Operator(maker, 0) {
+		maker = "dev"
+	}
 	var tokens []string
 	retryCommand(s.t, func() (err error) {
-		tokens, err = s.node.Membership().CreateJoinTokens(s.t.Context(), "operator", time.Hour, 1)
+		tokens, err = s.node.Membership().CreateJoinTokens(s.t.Context(), maker, time.Hour, 1)
 		return err
 	})
 	return []byte(tokens[0])
