@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
 	"cloakroom/node/internal/admin"
@@ -172,6 +174,7 @@ func (n *Node) openAdmin() error {
 	n.platformKeys = workload.NewRefresher(n.local)
 	n.verifier = &workload.Verifier{RefreshSoon: n.platformKeys.RefreshSoon, Uptime: n.local.Uptime}
 	cfg := admin.Config{
+		BackupTo:       cmp.Or(n.cfg.Machine, &sysapi.Machine{}).BackupTo,
 		PlatformKeys:   n.platformKeys,
 		Turns:          n.turns,
 		Node:           n.local,

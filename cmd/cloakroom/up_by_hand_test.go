@@ -7,15 +7,21 @@ import (
 	"cloakroom/client"
 )
 
-// wantOneBoundedFolder checks what a receipt needs for backups_until.
-func (u *upUser) wantOneBoundedFolder() {
+// operator returns a client of the node's operator port, which is closed when the test ends.
+func (u *upUser) operator() *client.Client {
 	u.Helper()
 	token, err := client.ReadToken(u.Dir + "/operator.token")
 	must(u.T, err)
 	c, err := client.New(client.Config{Addr: u.Addrs[1], Token: token, Peer: client.Pin("n1", u.clusterFingerprint())})
 	must(u.T, err)
-	defer c.Close()
-	known, err := c.BackupStores(u.Context())
+	u.Cleanup(func() { c.Close() })
+	return c
+}
+
+// wantOneBoundedFolder checks what a receipt needs for backups_until.
+func (u *upUser) wantOneBoundedFolder() {
+	u.Helper()
+	known, err := u.operator().BackupStores(u.Context())
 	must(u.T, err)
 	if got := known.Stores; len(got) != 1 || got[0].MaxAgeSec == 0 || got[0].Unbounded {
 		u.Errorf("got %+v, want one folder whose backups all end at a maximum age", got)
@@ -35,7 +41,7 @@ func TestAManualSaveWithKeepSparesBackupsWithinTheFoldersMaxAge(t *testing.T) {
 	u.wantOneBoundedFolder()
 	u.wantOutput("mv backups mounted; "+save+"mounted --keep 1", "--keep spares 4 backups")
 	u.Shell("test $(ls mounted/*.tar | wc -l) = 5")
-	u.wantOutput("mkdir backups; "+save+"backups", "may not be mounted")
+	u.fails("mkdir backups; "+save+"backups", "may not be mounted")
 
 	u.Shell("cloakroom backup forget $PWD/backups" + asOperator)
 	u.Shell(save + "mounted --keep 1; test $(ls mounted/*.tar | wc -l) = 1")

@@ -139,7 +139,7 @@ type BackupStore struct {
 const (
 	FailureAbandoned  = "abandoned"   // `up` no longer saves to the folder
 	FailureNotMounted = "not-mounted" // a command has found an empty folder in its place
-	FailureHidden     = "hidden"      // the folder was used while a disk was missing, and that disk now covers it
+	FailureHidden     = "hidden"      // 0.12.0 or older has used the folder while a disk was missing, and that disk now covers it
 )
 
 // HasFailureCode reports whether a [BackupStore.Failure] has that code.

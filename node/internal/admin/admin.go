@@ -73,6 +73,8 @@ type Config struct {
 	EarlierRestore func() *sysapi.EarlierRestore
 	// Backups returns what takes the backups, and knows their folders. Call it only on an unsealed node.
 	Backups func() *backups.Saver
+	// BackupTo is the folder to which `up` saves this node's backups, or "".
+	BackupTo string
 	// StageNewKeys prepares a recovery with new keys in the node's folder, and closes old.
 	StageNewKeys func(ctx context.Context, from cluster.Recovery, to *sysapi.Recipients, old *keyring.Keyring) (*cluster.Plan, *sysapi.NewKeys, error)
 	// Restart stops the node once its operator calls have ended, and has it started again.

@@ -64,7 +64,7 @@ func (m *Monitor) checkOverdue(ctx context.Context, view *directory.View, every 
 func (m *Monitor) backupWarnings() (list []cluster.Warning) {
 	view, stores := m.cfg.Cluster.Directory(), m.cfg.Backups().Stores().Stores
 	for i := range stores {
-		for _, w := range slices.Concat(stoppedWarning(view, stores, stores[i], m.cfg.Now()), contentWarnings(&stores[i])) {
+		for _, w := range slices.Concat(m.folderWarning(view, stores, stores[i]), contentWarnings(&stores[i])) {
 			w.Action += onlyCopyCaution(view, w.Action)
 			if !slices.Contains(list, w) { // several folders can have the same path
 				list = append(list, w)
@@ -97,40 +97,68 @@ func (m *Monitor) savingHasStopped() bool {
 		})
 }
 
-// stoppedWarning warns if nothing saves to a folder any more.
-func stoppedWarning(view *directory.View, all []sysapi.BackupStore, s sysapi.BackupStore, now time.Time) []cluster.Warning {
-	forget := "if that folder is no longer used, delete its backups and run `cloakroom backup forget " + shellWord(s.Name) + "`"
-	if s.Failure == "" && slices.ContainsFunc(all, func(o sysapi.BackupStore) bool { return o.Name == s.Name && o.Saved.After(s.Saved) }) {
-		s.Name = "a second folder at " + s.Name + " (beneath the mount point, or on another machine)"
-		forget += ", after which the next backup reports the folder in use again"
+// folderWarning warns if nothing saves to the folder s any more. It never advises deleting the backups at a path that is in use.
+func (m *Monitor) folderWarning(view *directory.View, all []sysapi.BackupStore, s sysapi.BackupStore) []cluster.Warning {
+	abandoned := sysapi.HasFailureCode(s.Failure, sysapi.FailureAbandoned)
+	hidden := sysapi.HasFailureCode(s.Failure, sysapi.FailureHidden)
+	replaced := slices.ContainsFunc(all, func(o sysapi.BackupStore) bool { return replaces(&o, &s) })
+	loaded := view.LoadsBackups() && view.Loader.Folder == s.Name
+	inUse := loaded || m.cfg.BackupTo == s.Name
+	if abandoned && inUse && !replaced {
+		return nil // `up` has returned to the path, and its first backup is under way
 	}
+	forget := "; if that folder is no longer used, delete its backups and run `cloakroom backup forget " + shellWord(s.Name) + "`"
+	if inUse || replaced {
+		forget = ""
+	}
+	list := stoppedWarning(view, s, forget, m.cfg.Now())
+	unmounted := sysapi.HasFailureCode(s.Failure, sysapi.FailureNotMounted)
+	if len(list) == 0 || !replaced || hidden || unmounted {
+		return list
+	}
+	return []cluster.Warning{{
+		Kind: list[0].Kind,
+		Text: "backups no longer go to a second folder at " + s.Name + ", on an earlier disk or another machine, and receipts still count it",
+		Action: "keep the backups that are being saved to that path; once the second folder is gone or empty, run `cloakroom backup forget " +
+			shellWord(s.Name) + "`, and the next backup reports the folder in use again",
+	}}
+}
+
+// replaces reports whether a job has saved to another folder at the path of old, since the last backup in old.
+func replaces(s, old *sysapi.BackupStore) bool {
+	left := sysapi.HasFailureCode(s.Failure, sysapi.FailureAbandoned) || sysapi.HasFailureCode(s.Failure, sysapi.FailureHidden)
+	return s.Name == old.Name && s.Saved.After(old.Saved) && !left
+}
+
+// stoppedWarning says why nothing saves to a folder any more. forget ends the advice, and may be empty.
+func stoppedWarning(view *directory.View, s sysapi.BackupStore, forget string, now time.Time) []cluster.Warning {
 	w := cluster.Warning{Kind: healthcode.BackupFailed.String()}
 	silence := now.Sub(s.Saved)
 	switch p := view.PrincipalNamed(s.By); {
 	case sysapi.HasFailureCode(s.Failure, sysapi.FailureAbandoned):
 		w.Kind = healthcode.BackupLeft.String()
 		w.Text = "`up` no longer saves to " + s.Name + ", so nothing deletes its backups, and erased people stay in them"
-		w.Action = forget
+		w.Action = strings.TrimPrefix(forget, "; ")
 	case sysapi.HasFailureCode(s.Failure, sysapi.FailureHidden):
 		w.Kind = healthcode.BackupLeft.String()
 		w.Text = "backups lie hidden beneath the mount point of " + s.Name + ", so nothing deletes them, and erased people stay in them"
 		w.Action = "unmount the disk, delete the files that then appear in that folder, mount it again, and run `cloakroom backup forget " + shellWord(s.Name) + "`"
 	case p != nil && principalState(p, now.Unix()) != "live":
 		w.Text = fmt.Sprintf("backups to %s have stopped, because their principal %s is %s", s.Name, p.Name, principalState(p, now.Unix()))
-		w.Action = "give the job a new token with the action backup, and restart it; for `up`, delete backup.token and restart the node; " + forget
+		w.Action = "give the job a new token with the action backup, and restart it; for `up`, delete backup.token and restart the node" + forget
 	case sysapi.HasFailureCode(s.Failure, sysapi.FailureNotMounted):
 		w.Text = "a job has found " + s.Name + " without its earlier backups, so its disk may not be mounted"
 		w.Action = "mount the disk, and the next backup ends this warning; only if you have emptied or replaced the folder on purpose, run `cloakroom backup forget " + shellWord(s.Name) + "`"
 	case s.Failure != "":
-		w.Text, w.Action = fmt.Sprintf("the last backup to %s has failed (%s)", s.Name, s.Failure), "remove the cause, and the next backup ends this warning; "+forget
+		w.Text, w.Action = fmt.Sprintf("the last backup to %s has failed (%s)", s.Name, s.Failure), "remove the cause, and the next backup ends this warning"+forget
 	case view.Restore != nil && s.Unbounded && s.EverySec == 0 && s.Saved.UnixMilli() < view.Restore.At:
 		w.Kind = healthcode.BackupLeft.String()
 		w.Text = "nothing has been saved to " + s.Name + " since the restore, so nothing deletes its backups"
-		w.Action = "if this is a copy and the original still runs, leave that folder alone; otherwise save there again, as before the restore; " + forget
+		w.Action = "if this is a copy and the original still runs, leave that folder alone; otherwise save there again, as before the restore" + forget
 	case s.Saved.IsZero(), silence <= directory.SaverSilence, s.EverySec == 0 && silence <= max(unusedFolder, time.Duration(s.MaxAgeSec)*time.Second):
 		return nil
 	default:
-		w.Text, w.Action = "nothing has been saved to "+s.Name+" since "+dates.Stamp(s.Saved)+", so nothing deletes its backups", "start the job that saves there; "+forget
+		w.Text, w.Action = "nothing has been saved to "+s.Name+" since "+dates.Stamp(s.Saved)+", so nothing deletes its backups", "start the job that saves there"+forget
 		if s.EverySec == 0 {
 			w.Kind = healthcode.BackupLeft.String()
 		}
@@ -149,8 +177,9 @@ func contentWarnings(s *sysapi.BackupStore) (list []cluster.Warning) {
 	}
 	if s.Diverged > 0 {
 		list = append(list, cluster.Warning{Kind: healthcode.BackupMixed.String(),
-			Text:   fmt.Sprintf("%s has %d backups of another history, from a copy of a node, a rehearsal or before a recovery, so a restore cannot choose", s.Name, s.Diverged),
-			Action: "stop the copy if it still runs; then tell the real cluster to keep its own history, with " + expire})
+			Text: fmt.Sprintf("%s has %d backups of another history, from a copy of a node, a rehearsal, or before a recovery or a rollback, so a restore cannot choose", s.Name, s.Diverged),
+			Action: "if this node's disk went back to an earlier state, it may serve erased people: keep those backups, stop the node, and restore the newest of them; " +
+				"only if they are a copy's, stop the copy, and tell the real cluster to keep its own history, with " + expire})
 	}
 	if s.Earlier > 0 {
 		list = append(list, cluster.Warning{Kind: healthcode.BackupLeft.String(),

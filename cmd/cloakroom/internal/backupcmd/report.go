@@ -24,13 +24,16 @@ import (
 // notMounted is the failure of a folder in whose place a command has found an empty one.
 func notMounted(name string) string {
 	return sysapi.FailureNotMounted + ": the folder has lost its backups, so its disk may not be mounted; " +
-		"if you emptied it on purpose, run `cloakroom backup forget " + cli.ShellQuote(name) + "`"
+		"mount it, or if you emptied or replaced it on purpose, run `cloakroom backup forget " + cli.ShellQuote(name) + "`"
 }
+
+func notMountedError(name string) error { return errors.New(notMounted(name)) }
 
 func isNotMounted(failure string) bool {
 	return sysapi.HasFailureCode(failure, sysapi.FailureNotMounted)
 }
 
+// isHidden reports whether a job of 0.12.0 or older has saved beneath a mount point, and recorded that in s.
 func isHidden(s client.BackupStore) bool {
 	return sysapi.HasFailureCode(s.Failure, sysapi.FailureHidden)
 }
@@ -99,46 +102,24 @@ func (p *reports) jobOf(found backupstore.Identity) (longest client.BackupStore)
 // identify finds the folder's ID, and makes the folder known before a backup is written to it.
 // It returns the folder's listing.
 func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
-	var ids []string
-	for _, s := range p.known {
-		ids = append(ids, s.ID)
-	}
+	ids := p.ids()
 	found, err := r.folder.Identify(ctx, ids)
-	// The folder at hand is known to lie beneath a mount point, so the disk has gone again.
-	uncovered := slices.ContainsFunc(p.known, func(s client.BackupStore) bool {
-		return s.ID == found.ID && isHidden(s)
-	})
-	loopKnowsFolder := r.identified && r.every > 0
 	switch {
 	case err != nil && !r.deletes() && !r.expireOld: // a plain save does not need the right to list
 		p.id = r.folder.UnlistedID(ids)
 		return nil, nil
 	case err != nil:
 		return nil, err
-	case (found.Empty || uncovered) && loopKnowsFolder && len(ids) > 0:
-		return nil, errors.New(notMounted(p.schedule.Name))
+	case p.lacksDisk(found):
+		return nil, notMountedError(p.schedule.Name)
 	}
-	// Without --keep or --max-age, another program may move each backup away.
-	mayBeEmpty := !r.deletes() && slices.ContainsFunc(p.known, func(s client.BackupStore) bool {
-		return s.ID == backupstore.NoID && s.MaxAgeSec == 0
-	})
-	replaced := found.Empty && len(ids) > 0 && !mayBeEmpty
-	if replaced {
-		found.ID = r.folder.SubstituteID()
-	}
-	if replaced || uncovered {
-		p.fail(ctx, notMounted(p.schedule.Name))
-	} else {
-		p.reportHidden(ctx, found.ID)
-	}
-	marked := replaced || r.folder.MaxAge > 0
+	marked := r.folder.MaxAge > 0
 	if marked {
 		if err := r.folder.Mark(ctx, &found); err != nil {
 			return nil, err
 		}
 	}
 	p.id = found.ID
-	r.identified = true
 	if r.folder.MaxAge == 0 {
 		r.job = p.jobOf(found)
 	}
@@ -160,14 +141,42 @@ func (p *reports) register(ctx context.Context) {
 	}
 }
 
-// reportHidden reports the folders that this machine has used in place of the one with that ID, which is back.
-func (p *reports) reportHidden(ctx context.Context, id string) {
+// ids returns the IDs under which the cluster knows a folder of that name.
+func (p *reports) ids() (ids []string) {
 	for _, s := range p.known {
-		if s.ID != id && backupstore.IsLocalSubstitute(s.ID) && !isHidden(s) && !isNotMounted(s.Failure) {
-			s.Failure = sysapi.FailureHidden + ": backups lie beneath the mount point"
-			_ = p.server.ReportBackupStore(ctx, s) // the next round tries again
-		}
+		ids = append(ids, s.ID)
 	}
+	return ids
+}
+
+// lacksDisk reports whether found has taken the place of a folder that the cluster knows, as a mount point does
+// without its disk.
+func (p *reports) lacksDisk(found backupstore.Identity) bool {
+	return slices.ContainsFunc(p.known, func(s client.BackupStore) bool {
+		if found.Empty {
+			hadFiles := s.ID != backupstore.NoID || !s.Saved.IsZero() // a folder is reported before its first backup
+			return hadFiles
+		}
+		return s.ID == found.ID && isHidden(s)
+	})
+}
+
+// saveDirectoryOnly is [saver.run] for a backup of the directory in a folder. It reports nothing about that folder,
+// because the backup has no people.
+func (s *saver) saveDirectoryOnly(ctx context.Context, server *client.Client) (*description, error) {
+	folder, err := backupstore.ParseFolder(s.target.String())
+	if err != nil {
+		return nil, err
+	}
+	p, err := (&series{saver: s}).loadReports(ctx, server, folder.String())
+	if err != nil {
+		return nil, err
+	}
+	found, err := folder.Identify(ctx, p.ids())
+	if err == nil && p.lacksDisk(found) { // a save does not need the right to list
+		return nil, cli.WithHint(notMountedError(p.schedule.Name), untouched)
+	}
+	return s.run(ctx, server)
 }
 
 // own returns the report on the folder at hand, or nil.

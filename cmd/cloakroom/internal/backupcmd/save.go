@@ -40,7 +40,9 @@ func saveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Long: `Save takes a backup while the cluster serves. It needs a token with the action backup or
 operate, and cannot read what it saves: only the custodians' shares open a backup. Exit
 code 0 means that the backup was stored, read back and found complete. --timeout does
-not limit a backup. If a shard has no leader, save fails within a minute.
+not limit a backup. If a shard has no leader, save fails within a minute. It also fails
+if a folder that the cluster knows is empty, because its disk may not be mounted. If you
+have emptied that folder on purpose, run 'backup forget' first.
 
 In a folder the backup gets a name with its time, and --keep deletes older ones. It
 keeps those from before a loss, a recovery or a restore, and those of a copy of the
@@ -83,6 +85,9 @@ if needed AWS_REGION, AWS_SESSION_TOKEN and AWS_CA_BUNDLE.`,
 		if isSeries {
 			return s.runSeries(ctx, dialer, args[0], every, maxAge)
 		}
+		if s.target.IsFolder() {
+			return s.saveOnce(ctx, dialer, s.saveDirectoryOnly)
+		}
 		return s.saveOnce(ctx, dialer, s.run)
 	})
 	c.Flags().Lookup("wait").Usage = "after a failure, try again for up to 5 minutes or the given time, as in --wait=1h"
@@ -101,7 +106,7 @@ if needed AWS_REGION, AWS_SESSION_TOKEN and AWS_CA_BUNDLE.`,
 		"afterwards, delete backups older than this, and keep fewer of the others as they age "+
 			"(default with --every: "+DefaultMaxAge+")")
 	c.Flags().BoolVar(&s.child, "child", false,
-		"for 'cloakroom up': stop when standard input closes or has a byte, and do not initialise a new backup folder")
+		"for 'cloakroom up': stop when standard input closes or has a byte")
 	c.Flags().Lookup("child").Hidden = true
 	return env.JSONFlag(connect.UseOperatorPort(c))
 }

@@ -57,11 +57,10 @@ type series struct {
 	folder backupstore.Series
 	every  time.Duration
 
-	identified bool     // the folder has been found, so an empty one in its place is a disk that is not mounted
-	listing    []string // of the folder, before the last report
-	stuck      bool     // the last report named a file, whose owner may have changed since
-	last       *backup.Archive
-	savedAt    time.Time
+	listing []string // of the folder, before the last report
+	stuck   bool     // the last report named a file, whose owner may have changed since
+	last    *backup.Archive
+	savedAt time.Time
 
 	audit auditState
 
@@ -78,7 +77,7 @@ const fewPeople = 20
 
 // runSeries saves to a folder, once or in a loop.
 func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, every, maxAge string) (err error) {
-	r := series{saver: s, identified: s.child}
+	r := series{saver: s}
 	s.beforeNote = r.returnDuringRotation
 	if every != "" || maxAge != "" {
 		if r.every, r.folder.MaxAge, err = ParseSchedule("--", every, maxAge); err != nil {
@@ -280,8 +279,10 @@ func (r *series) round(ctx context.Context, server *client.Client) (*description
 		reports.fail(ctx, notMounted(r.folder.String()))
 		return nil, err
 	}
-	if err != nil && ctx.Err() == nil && r.deletes() {
-		reports.fail(ctx, cli.ErrorText(err))
+	if err != nil && ctx.Err() == nil {
+		if why := cli.ErrorText(err); r.deletes() || isNotMounted(why) {
+			reports.fail(ctx, why)
+		}
 	}
 	if err == nil && r.audit.failure != nil { // the report has it
 		return d, completeBut(r.last.Name, r.audit.failure)
@@ -363,13 +364,6 @@ func (r *series) thin(ctx context.Context, reports *reports, d *description) err
 		contents = &t
 		r.stuck = stuckFile(&t) != ""
 		d.addContents(&t, r.folder.MaxAge > 0)
-	}
-	for _, other := range reports.known {
-		if other.ID != reports.id && isNotMounted(other.Failure) {
-			d.Warnings = append(d.Warnings, "the cluster knows "+other.Name+" with other files, "+
-				"so its disk may not be mounted, and this backup may be on the wrong disk: see `cloakroom health`")
-			break
-		}
 	}
 	err := reports.saved(ctx, d.archive, contents, &r.audit)
 	if err != nil && r.folder.MaxAge == 0 {

@@ -2,16 +2,12 @@ package backupstore
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
-	"fmt"
-	"hash/crc32"
 	"os"
 	"slices"
 	"strings"
 
 	"cloakroom/internal/backup"
-	"cloakroom/internal/osfile"
 )
 
 // ErrNotMounted says that an empty folder has taken the place of one that is [Location.InUse].
@@ -22,26 +18,6 @@ func (l Location) isEmpty(listing []string) bool {
 	_, local := l.store.(folder)
 	isIDOrBackup := func(name string) bool { return strings.HasPrefix(name, idPrefix) || backup.IsFileName(name) }
 	return local && !slices.ContainsFunc(listing, isIDOrBackup)
-}
-
-// SubstituteID returns an ID for an empty folder that has taken the place of a known one.
-// Unless it is the top of another disk, it may be a bare mount point, and its ID names this machine.
-// Another machine may have a real folder at the same path.
-func (l Location) SubstituteID() string {
-	own, _ := os.Stat(l.folder + ".")
-	parent, _ := os.Stat(l.folder + "..")
-	if own != nil && parent != nil && osfile.InodeOf(own).Device != osfile.InodeOf(parent).Device {
-		return rand.Text()
-	}
-	return rand.Text() + machineSuffix()
-}
-
-// IsLocalSubstitute reports whether [Location.SubstituteID] has named this machine in id.
-func IsLocalSubstitute(id string) bool { return strings.HasSuffix(id, machineSuffix()) }
-
-func machineSuffix() string {
-	name, _ := os.Hostname() // machines without a name count as one
-	return fmt.Sprintf("-on-%08x", crc32.ChecksumIEEE([]byte(name)))
 }
 
 // add calls create, which adds name to the folder. It leaves nothing in a mount point whose disk has gone

@@ -71,12 +71,3 @@ func TestABackupStaysIfTheOtherFilesAreDeletedMeanwhile(t *testing.T) {
 	_, err = os.Stat(at.String())
 	must(t, err)
 }
-
-func TestASubstituteIDNamesThisMachineUnlessTheFolderIsAMountedDisk(t *testing.T) {
-	plain, mounted := Location{folder: t.TempDir() + "/"}, Location{folder: "/dev/"}
-	for id, want := range map[string]bool{plain.SubstituteID(): true, mounted.SubstituteID(): false, "OTHER-on-0000abcd": false, NoID: false} {
-		if got := IsLocalSubstitute(id); got != want {
-			t.Errorf("%s: got %v, want %v", id, got, want)
-		}
-	}
-}

@@ -74,6 +74,7 @@ func (j *backupJob) start(ctx context.Context, env *cli.Env, node *daemon.Runnin
 			return
 		}
 	}
+	s.Left = slices.DeleteFunc(s.Left, func(name string) bool { return name == s.BackupTo })
 	for _, name := range s.Left {
 		warn("nothing deletes the backups in " + name + " any more, so erased people stay in them: move or delete them, and then run `cloakroom backup forget " + quote(name) + "`")
 	}

@@ -19,7 +19,7 @@ const defaultBackupEvery = "4m"
 func (s *settings) reportLeft(ctx context.Context, c *client.Client) error {
 	known, err := c.BackupStores(ctx)
 	for _, store := range known.Stores {
-		if slices.Contains(s.Left, store.Name) && store.Name != s.BackupTo {
+		if slices.Contains(s.Left, store.Name) {
 			store.EverySec = 0
 			store.Unbounded = true
 			store.Failure = sysapi.FailureAbandoned + ": `cloakroom up` no longer saves there"
