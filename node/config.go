@@ -75,6 +75,9 @@ type Config struct {
 	BackupFolder string
 	// StoreBackup, if set, adds a file to that place.
 	StoreBackup func(ctx context.Context, name string, write func(io.Writer) error) error
+	// CheckAge, if set, is called when a cluster's only node has read its directory, before it accepts any token. An error ends
+	// the start. It must return soon, even if a disk hangs.
+	CheckAge func(context.Context, StoredDirectory) error
 	// BackupsWereOff says that the last run has saved no backups, so FindBackup need not find one.
 	BackupsWereOff bool
 	// CompleteBackup is the hash of a backup with every write, as `up` has stored it at a stop below level 10. Loading that

@@ -39,6 +39,13 @@ type BackupQuery struct {
 	Loading     bool // shards are lost; otherwise the node only checks what its next start would find
 }
 
+// StoredDirectory is the directory in a node's folder, for [Config.CheckAge].
+type StoredDirectory struct {
+	Fingerprint string // of the cluster
+	View        *directory.View
+	Index       uint64 // of the last command in its log
+}
+
 // backupLoader is the state of a node that loads lost shards.
 type backupLoader struct {
 	mu      sync.Mutex // held from a look at the folder until the directory has the result
@@ -61,8 +68,10 @@ func (n *Node) MemoryOnly() bool { return n.cluster.Directory().Settings.Recover
 func (n *Node) Losses() []sysapi.Loss { return n.monitor.Losses() }
 
 // OnlyMember reports whether the cluster has no other node.
-func (n *Node) OnlyMember() bool {
-	return !slices.ContainsFunc(n.cluster.Directory().Nodes, func(other directory.NodeInfo) bool {
+func (n *Node) OnlyMember() bool { return n.isOnlyMemberOf(n.cluster.Directory()) }
+
+func (n *Node) isOnlyMemberOf(view *directory.View) bool {
+	return !slices.ContainsFunc(view.Nodes, func(other directory.NodeInfo) bool {
 		return other.Active() && other.Name != n.cfg.Name
 	})
 }

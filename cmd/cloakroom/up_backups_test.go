@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/client"
 	"cloakroom/internal/test/ports"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/wait"
@@ -100,8 +101,12 @@ func TestACopyOfTheFolderDoesNotSpoilTheBackups(t *testing.T) {
 	p.End(syscall.SIGTERM)
 	ofCopy := u.Shell(newestBackup)
 
+	u.Refused(u.Start(), cli.ExitFailed, "Only if a copy of this node")
+	u.Shell("mv backups disk") // the node cannot compare, and meets the copy's backups later
 	p = u.Up()
+	u.Shell("mv disk backups")
 	u.wantBadBackups("of another history")
+	u.wantBadBackups("keep those backups, stop the node, and restore")
 	from := time.Now().Format(time.RFC3339Nano)
 	u.Shell(`echo '{"email":"oops@example.org"}' | cloakroom deposit --id ` + ada)
 	revert := fmt.Sprintf("echo %s | cloakroom backup revert --from %s --to %s%s ", ada, from, time.Now().Format(time.RFC3339Nano), asOperator)
@@ -220,29 +225,12 @@ func TestHealthSaysWhySavingHasStopped(t *testing.T) {
 
 	u.followBackups("it is cut short", func(string) { u.Shell("for f in backups/*.tar; do cloakroom backup verify $f || rm $f; done") })
 
-	// A timer that starts beside an empty mount point saves there, and warns at each run.
 	const timer = "cloakroom backup save nightly --keep 2" + asOperator
-	u.Shell("mkdir nightly; " + timer + "; test $(ls nightly | wc -l) = 1; mv nightly disk; mkdir nightly")
-	for range 2 {
-		u.wantOutput(timer+" 2>&1", "may not be mounted")
-		u.wantBadBackups("may not be mounted")
-	}
-	// The disk returns and hides those backups. A second outage is reported like the first.
-	const mount, unmount = "mv nightly beneath; mv disk nightly; ", "mv nightly disk; mv beneath nightly; "
-	u.wantOutput(mount+timer+"; cloakroom health --backups"+asOperator, "hidden beneath the mount point")
-	u.wantOutput(unmount+timer+" 2>&1", "may not be mounted")
-	u.wantBadBackups("may not be mounted")
-	u.Shell(mount + timer)
-	u.followBackups("unmount the disk, delete the files that then appear in that folder", func(command string) { u.Shell("rm -r beneath; " + command + asOperator) })
-	u.Shell(timer + "; mv nightly disk; mkdir nightly; " + timer + "; rm nightly/*")
-	if got := u.Shell(timer + " 2>&1; cloakroom health" + asOperator); strings.Count(got, "may not be mounted") != 2 {
-		t.Errorf("want one warning from each command, got:\n%s", got)
-	}
+	u.Shell("mkdir nightly; " + timer + "; test $(ls nightly | wc -l) = 1")
 	u.Shell("mv nightly aside")
 	u.fails(timer, "want a folder that exists")
 	u.wantBadBackups("want a folder that exists")
-	u.followBackups("remove the cause, and the next backup ends this warning", func(string) { u.Shell("mv aside nightly; " + timer + "; rm -r nightly") })
-	u.Shell("mv disk nightly; cloakroom backup forget $PWD/nightly" + asOperator + "; " + timer)
+	u.followBackups("remove the cause, and the next backup ends this warning", func(string) { u.Shell("mv aside nightly; " + timer) })
 	u.awaitNothingLeft()
 
 	// A timer waits for its node, and a second saver may share the folder.
@@ -269,4 +257,56 @@ func TestBackupSaveDoesNotSaveAgainIfPruningFails(t *testing.T) {
 	if got := u.Shell("ls nightly/cloakroom-2* timed/cloakroom-2* | wc -l"); got != "2" {
 		t.Errorf("got %s backups, want one in each folder", got)
 	}
+}
+
+func TestABackupJobWritesNothingBeneathTheMountPointOfAMissingDisk(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	u.Up("--safe", "--backup-to", "none")
+	const save = "cloakroom backup save mnt" + asOperator
+	u.Shell("mkdir mnt; " + save + " --keep 2; mv mnt disk; mkdir mnt")
+	for _, flags := range []string{"", " --keep 2", " --max-age 30d", " --directory-only"} {
+		u.fails(save+flags, "may not be mounted")
+	}
+	u.wantBadBackups("may not be mounted")
+	loop := u.Background("sh", "-c", u.Exports+"exec "+save+" --every 1s")
+	u.Await(loop, "may not be mounted")
+	u.Shell("rmdir mnt; mv disk mnt") // rmdir fails unless the folder is empty
+	u.Await(loop, "work again")
+	loop.End(syscall.SIGTERM)
+	u.awaitNothingLeft()
+
+	u.Shell("rm mnt/*")
+	u.fails(save, "cloakroom backup forget")
+	u.Shell("cloakroom backup forget $PWD/mnt" + asOperator + "; " + save)
+}
+
+func TestAFolderThatIsRecordedAsHiddenCountsUntilItIsForgotten(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	u.Up("--backup-to", "none")
+	const save = "cloakroom backup save mnt --keep 2" + asOperator
+	u.Shell("mkdir mnt beneath; touch beneath/cloakroom-folder-A-on-0000abcd; " + save)
+	hidden := client.BackupStore{ID: "A-on-0000abcd", Name: u.Home + "/mnt/", Failure: "hidden: backups lie beneath the mount point"}
+	must(t, u.operator().ReportBackupStore(t.Context(), hidden))
+
+	u.fails("mv mnt disk; mv beneath mnt; "+save, "may not be mounted")
+	u.Shell("mv mnt beneath; mv disk mnt; " + save)
+	u.followBackups("unmount the disk, delete the files that then appear in that folder", func(command string) {
+		u.Shell("rm -r beneath; " + command + asOperator)
+	})
+}
+
+func TestHealthNeverSaysToDeleteTheBackupsThatUpIsSaving(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	u.Up(timedBackups...).End(syscall.SIGTERM)
+	u.Shell("mv backups old-disk; mkdir backups")
+	u.Up("--backup-to", "none").End(syscall.SIGTERM)
+	p := u.Up(timedBackups...)
+	u.awaitHealth("the first folder is told from the second", func(report string) bool {
+		if strings.Contains(report, "delete its backups") {
+			t.Fatalf("got:\n%s", report)
+		}
+		return strings.Contains(report, "a second folder")
+	})
+	u.followBackups("keep the backups that are being saved to that path", func(command string) { u.Shell(command + asOperator) })
+	p.End(syscall.SIGTERM)
 }

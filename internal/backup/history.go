@@ -1,6 +1,24 @@
 package backup
 
-import "slices"
+import (
+	"slices"
+
+	"cloakroom/cluster/directory"
+)
+
+// NewerThan reports whether the backup has a newer directory than a node of its cluster, whose log leads to view and
+// has its last command at index. It uses only what is signed, so [Skim] is enough.
+func (m *Manifest) NewerThan(view *directory.View, index uint64) bool {
+	if m.Lineage != view.Lineage.ID {
+		// If the backup existed at the node's own restore or recovery, the operator has chosen another state on purpose.
+		return m.Recoveries > view.Lineage.Serial && m.Created > view.Lineage.At
+	}
+	if len(m.Indexes) > 0 && m.Indexes[directory.DirectoryGroup] > index { // an erasure does not raise the epoch
+		return true
+	}
+	// An old folder that has run for a while has higher numbers, but other starts.
+	return m.Began > view.Epoch || m.Starts.Diverge(view.Starts, m.Began)
+}
 
 // Diverged reports whether two backups are of copies of one cluster that went on separately. Below cluster level 5 it cannot tell.
 func (a *Archive) Diverged(b *Archive) bool {

@@ -3,6 +3,7 @@ package local
 import (
 	"errors"
 
+	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 )
 
@@ -42,6 +43,9 @@ type Disk struct {
 	// Recovering reports whether custodians have ordered a recovery. The node then starts
 	// without a damaged log of the directory, even if that is the only one. It may be nil.
 	Recovering func() bool
+	// CheckAge gets the state in the directory's log, and the index of its last command, before the replica first starts.
+	// An error ends the start, and the log has then gained no entry. It may be nil.
+	CheckAge func(view *directory.View, index uint64) error
 	// Restore makes the cluster from backup files. The node must have no logs. It is usually nil.
 	Restore *Restore
 

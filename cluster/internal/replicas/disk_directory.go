@@ -119,8 +119,23 @@ func (rs *Manager) openDirectoryStore(conf wal.Config) (*wal.Store, error) {
 	if err := rs.local.Config.Disk.Opened(conf.Boot); err != nil {
 		return nil, errors.Join(fmt.Errorf("note that the log was opened: %w", err), store.Close())
 	}
+	if err := rs.checkAge(past); err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
 	past.finish()
 	return store, nil
+}
+
+// checkAge calls [local.Disk.CheckAge] for the first log of the directory that this process opens. The replica has not
+// started yet, because each election adds an entry, and an old log would catch up by being refused often enough.
+func (rs *Manager) checkAge(past *directoryReplay) error {
+	check := rs.local.Config.Disk.CheckAge
+	view := past.machine.Load()
+	checked := rs.ageChecked.Swap(true)
+	if checked || check == nil || view.Epoch == 0 {
+		return nil
+	}
+	return check(view, past.index)
 }
 
 // ReadDirectory replays the log of a directory replica in dir, and returns the resulting state and

@@ -34,6 +34,7 @@ type Manager struct {
 
 	kept       *network.Question[struct{}, string] // see KeptLogs
 	asideCount atomic.Int32                        // logs of shards that are set aside
+	ageChecked atomic.Bool                         // see checkAge
 
 	mu       sync.Mutex
 	used     map[string]bool   // IDs of the replicas that this process has started

@@ -1,5 +1,5 @@
-// Package backupload finds the backup from which a memory-only cluster loads its people. It has no code for S3, so that
-// cloakroom-node can use it. Package backupstore supplies a [Folder] for a bucket.
+// Package backupload finds the backup from which a memory-only cluster loads its people, and the backups that are
+// newer than a node's folder. It has no code for S3, so that cloakroom-node can use it. Package backupstore supplies a [Folder] for a bucket.
 package backupload
 
 import (

@@ -95,7 +95,7 @@ func (s *server) config() (node.Config, error) {
 	return cfg, cfg.RecordIn(f.Audit.File, f.Audit.OnFailure)
 }
 
-// configureBackups tells the node where it loads its people from.
+// configureBackups tells the node where it loads its people from, and what it compares its folder with.
 func (s *server) configureBackups(cfg *node.Config) error {
 	cfg.MemoryOnly = s.flags.MemoryOnly
 	cfg.BackupsWereOff = s.flags.BackupsWereOff
@@ -110,6 +110,9 @@ func (s *server) configureBackups(cfg *node.Config) error {
 	}
 	if source != nil {
 		source.Configure(cfg)
+	}
+	if !s.flags.SkipAgeCheck {
+		cfg.CheckAge = s.checkAge
 	}
 	return nil
 }

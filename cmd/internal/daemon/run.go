@@ -26,7 +26,7 @@ type Options struct {
 	Shares, ShareCommands []string
 	quiet, wait           bool
 
-	// OpenBucket opens the S3 prefix in recovery.backups. It is nil in cloakroom-node.
+	// OpenBucket opens an S3 prefix with backups. It is nil in cloakroom-node.
 	OpenBucket func(url string) (backupload.Folder, error)
 
 	// Only up sets these.
@@ -40,6 +40,9 @@ type Options struct {
 
 	Backups    *backupload.Source    // overrides recovery.backups
 	SaveBackup func(context.Context) // see [node.Node.AwaitBackup]
+	// BackupPlaces has the folders and buckets that the only node compares its folder with, unless SkipAgeCheck is set.
+	BackupPlaces []string
+	SkipAgeCheck bool
 	// See [node.Config].
 	BackupsWereOff bool
 	MemoryOnly     bool
@@ -224,6 +227,9 @@ func (s *server) serve(ctx context.Context, hangup <-chan os.Signal, fingerprint
 		}
 		if errors.As(err, new(*node.ShareFileError)) {
 			return err
+		}
+		if newer, ok := errors.AsType[*backupload.NewerError](err); ok {
+			return cli.WithHint(&nodeexit.Error{Err: newer}, s.oldFolderHint(newer))
 		}
 		if s.node.Stage() == node.Removed {
 			err = errors.Join(err, s.noToken)

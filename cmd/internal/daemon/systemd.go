@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cmd/internal/backupload"
 	"cloakroom/cmd/internal/failure"
 	"cloakroom/cmd/internal/systemd"
 	"cloakroom/internal/nodeexit"
@@ -135,6 +136,9 @@ func isPermanent(err error) bool {
 		return start.Removed || isPermanent(start.Err)
 	}
 	permanent := []error{errNoJoinToken, cloakroom.ErrJoinToken, node.ErrNotJoined, node.ErrDamaged, node.ErrDamagedFile, fs.ErrPermission}
+	if errors.As(err, new(*backupload.NewerError)) {
+		return true
+	}
 	return slices.ContainsFunc(permanent, func(cause error) bool { return errors.Is(err, cause) })
 }
 

@@ -66,6 +66,7 @@ func (r *runner) run(ctx context.Context) (err error) {
 	if options.Backups, err = r.settings.backupSource(); err != nil {
 		return err
 	}
+	r.settings.configureAgeCheck(&options)
 	jobCtx, endJob := context.WithCancelCause(ctx)
 	defer r.job.children.Wait()
 	defer endJob(errNodeEnded)
@@ -78,7 +79,7 @@ func (r *runner) run(ctx context.Context) (err error) {
 		r.job.children.Wait()
 	}
 	err = daemon.Run(ctx, r.env, options)
-	return errors.Join(err, shutErr)
+	return errors.Join(r.explainOldFolder(err), shutErr)
 }
 
 // prepareStop makes the only node of a memory-only cluster refuse its callers, so that its last backup has every write.
