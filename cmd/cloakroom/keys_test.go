@@ -16,10 +16,10 @@ import (
 func TestUpRotatesItsKeyAndReplacesItsShare(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t).withTwoShards()
-	p, share := u.Up(), filepath.Join(u.Dir, "share")
-	id, first := u.deposit(), u.Shell(`cat "keys/share"`)
+	p, share := u.Up(), filepath.Join(u.Home, upuser.Share)
+	id, first := u.deposit(), u.Shell(`cat keys/share`)
 	const operator = ` --token-file "my shop/operator.token"`
-	const replace = `cloakroom keys rekey --replace --share-file "keys/share"` + operator
+	const replace = `cloakroom keys rekey --replace --share-file keys/share` + operator
 	want := func(lines string, texts ...string) {
 		t.Helper()
 		out := u.Shell(lines)
@@ -30,11 +30,11 @@ func TestUpRotatesItsKeyAndReplacesItsShare(t *testing.T) {
 		}
 	}
 	want("cloakroom keys rotate --wait"+operator, "epoch 2", "none is under way")
-	want(`cloakroom keys confirm-share < "keys/share"`, "No new shares wait", "since the cluster was founded")
+	want(`cloakroom keys confirm-share < keys/share`, "No new shares wait", "since the cluster was founded")
 	want(`echo age-encryption.org/v1 | cloakroom unseal --share-file - 2>&1 || true`, "still encrypted", "--share-file -")
 	fingerprint := regexp.MustCompile(`fingerprint (\w+)`).FindStringSubmatch(u.Shell("cloakroom keys show" + operator))[1]
 	want(replace, "holds the new share", "as long as you keep backups")
-	want(`cat "my shop"/share.old-`+fingerprint, first)
+	want(`cat keys/share.old-`+fingerprint, first)
 	p.End(syscall.SIGKILL)
 
 	// The command has stopped before it could move the new share into place.
@@ -48,8 +48,8 @@ func TestUpRotatesItsKeyAndReplacesItsShare(t *testing.T) {
 
 	u.Up()
 	u.resolves(id, "")
-	want(`cloakroom keys confirm-share < "keys/share"`, "in force since 2")
-	want(`cat "my shop"/share.old-`+fingerprint+` | cloakroom keys confirm-share 2>&1 || echo "code $?"`, "replaced", "code ")
+	want(`cloakroom keys confirm-share < keys/share`, "in force since 2")
+	want(`cat keys/share.old-`+fingerprint+` | cloakroom keys confirm-share 2>&1 || echo "code $?"`, "replaced", "code ")
 	want(`cloakroom keys rekey --cancel`+operator+` 2>&1 || true`, "no new shares wait")
 }
 

@@ -178,7 +178,7 @@ func TestHealthFailsWhenAnErasureCannotBeSaved(t *testing.T) {
 
 func TestTheSuggestedRestoreContinuesAsTheLostNode(t *testing.T) {
 	u := longUpUser(t, testing.Short())
-	u.Up("--backup-to", "backups", "--backup-every", "2s", "--backup-max-age", "90d").End(syscall.SIGTERM)
+	u.Up("--backup-to", "backups", "--backup-every", "2s", "--backup-max-age", "90d", "--safe=false").End(syscall.SIGTERM)
 	u.Shell("printf 'audit: { each_request: false }\\nlimits: { connections: 99 }\\n' >>'my shop/node.yaml'")
 	p := u.Up()
 	ada := u.deposit()

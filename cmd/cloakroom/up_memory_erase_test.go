@@ -76,7 +76,7 @@ func TestAnErasureHoldsForSomebodyWhoHasNotSignedInSinceTheRestart(t *testing.T)
 
 func TestAMemoryOnlyNodeWithBackupsErasesUnknownPseudonymsOnlyAfterALoss(t *testing.T) {
 	u := longUpUser(t, testing.Short())
-	p := u.Up("--memory-only", "--backup-to", "backups")
+	p := u.Up("--memory-only", "--backup-to", "backups", "--safe=false")
 	u.deposit()
 	p.End(syscall.SIGTERM)
 	p = u.Up()

@@ -137,7 +137,7 @@ func TestAMemoryOnlyNodeComesBackFromItsBackups(t *testing.T) {
 
 func TestAMemoryOnlyNodeDoesNotStartWithoutItsBackups(t *testing.T) {
 	u := longUpUser(t, testing.Short())
-	p := u.Up("--memory-only", "--backup-to", "backups")
+	p := u.Up("--memory-only", "--backup-to", "backups", "--safe=false")
 	ada := u.deposit()
 	p.End(syscall.SIGTERM)
 
@@ -228,7 +228,7 @@ func TestMemoryOnlyIsRefusedForANodeWithLogsOnDisk(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t).withTwoShards()
 	u.Refused(u.Start("--memory-only"), 2, "keeps people on its disk")
-	if _, err := os.Stat(filepath.Join(u.Dir, "up.json")); err == nil {
+	if strings.Contains(u.Shell("cat 'my shop/up.json'"), "memory_only") {
 		t.Error("the flag was saved")
 	}
 }

@@ -142,7 +142,7 @@ func TestUpOpensTheFolderOfRelease050(t *testing.T) {
 
 	u.wantOutput("cloakroom backup revert backups/"+spared+" --list changes.csv --token-file 'my shop/operator.token' 2>&1", "2 reverted")
 	u.wantPeople(releasedPeople, "")
-	u.wantOutput("cloakroom health --token-file 'my shop/operator.token'", "the cluster is well", "without a budget: privacy: ")
+	u.wantOutput("cloakroom health --token-file 'my shop/operator.token'", "the cluster is well", "without a budget: auditor, privacy: ")
 }
 
 // The people come from the first backup. The erasures, the scheduled erasure and the spent budgets come from the second.
@@ -154,7 +154,7 @@ func TestUpRestoresTheBackupsOfRelease050(t *testing.T) {
 		"--cluster", u.signerOf("backups"), "--backup-to", "none", "--revoke-old-tokens=false")
 	u.wantPeople(releasedPeople, "--token-file lost/app.token")
 	u.wantOutput("cloakroom erase --status "+releasedID+"4", `"state":"scheduled"`)
-	u.wantOutput("cloakroom health --token-file 'my shop/operator.token' || true", "without a budget: privacy: ")
+	u.wantOutput("cloakroom health --token-file 'my shop/operator.token' || true", "without a budget: auditor, privacy: ")
 	u.wantReleasedLimits()
 }
 
@@ -194,6 +194,7 @@ func TestUpOpensTheFolderOfRelease060(t *testing.T) {
 	u.unsealMoved(p, "share")
 	u.Ready(p)
 	u.Await(p, "this folder is a copy of "+original)
+	settings = strings.Replace(settings, "\n}", ",\n  \"share_file\": \""+u.Home+"/share\"\n}", 1)
 	if got := u.Shell("cat 'my shop/up.json'"); got != settings {
 		t.Errorf("up.json: got %s, want %s", got, settings)
 	}

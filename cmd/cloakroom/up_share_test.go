@@ -120,15 +120,17 @@ func TestUpRemembersItsShareAndWaitsWhileThatIsMissing(t *testing.T) {
 	u.Shell("mv keys/share.fingerprint noted")
 	p = u.Background("sh", "-c", `cd /; exec cloakroom up "$0"`, u.Dir)
 	u.Ready(p)
+	u.Shell("cloakroom keys rekey --replace --share-file keys/share" + asOperator)
 	p.End(syscall.SIGTERM)
-	u.Shell("cmp noted keys/share.fingerprint")
+	u.Shell("cmp noted keys/share.fingerprint; mv keys/share moved; mv keys/share.old-* replaced")
 
-	// Neither a mistyped path nor the share of another cluster takes the place of the saved path.
-	u.Refused(u.Start("--share-file", "mistyped"), cli.ExitFailed, "mistyped")
-	other := newUpUser(t).withTwoShards()
-	foreign := filepath.Join(other.Home, upuser.Share)
-	u.Shell("mv keys/share moved")
-	for _, flags := range [][]string{{"--share-file", foreign}, nil} {
+	u.Shell("cp " + filepath.Join(newUpUser(t).withTwoShards().Home, upuser.Share) + " keys/share")
+	u.Refused(u.Start(), cli.ExitUsage, "Name the right share with --share-file")
+	u.Shell("rm keys/share")
+
+	// Neither a mistyped path nor a replaced share takes the place of the saved path.
+	u.Refused(u.Start("--share-file", "mistyped"), cli.ExitUsage, "mistyped")
+	for _, flags := range [][]string{{"--share-file", "replaced"}, nil} {
 		p = u.Start(flags...)
 		u.Await(p, "this node waits")
 		u.Shell("cloakroom unseal < moved")
@@ -137,7 +139,7 @@ func TestUpRemembersItsShareAndWaitsWhileThatIsMissing(t *testing.T) {
 		p.End(syscall.SIGTERM)
 	}
 	wantParts(t, p.Log.String(), "The share is not in "+filepath.Join(u.Home, upuser.Share), "waits for: cloakroom unseal --addr "+u.Addrs[1])
-	other.Shell("test ! -e keys/share.fingerprint")
+	u.Shell("test ! -e replaced.fingerprint")
 }
 
 func TestAnOlderFolderKeepsItsSettingsAndIsWarnedOfUntilItsShareHasMoved(t *testing.T) {
@@ -227,4 +229,17 @@ func TestARestoreNeedsAPlaceForBackupsAndChecksTheSigner(t *testing.T) {
 	u.Shell("cloakroom erase --yes " + ada) // the lost node had no --safe
 	p.End(syscall.SIGTERM)
 	u.wantOutput("ls -R backups | cmp - before; cat keys/share.fingerprint", cluster)
+}
+
+func TestSudoAFirstRunRefusesAShareInAContainersOwnLayer(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("mounting a layer needs root")
+	}
+	u := newUpUser(t)
+	u.Shell("mkdir image layer; mount -t tmpfs none layer; mkdir layer/upper layer/work")
+	defer u.Shell("umount -l layer")
+	u.Shell("mount -t overlay -o lowerdir=image,upperdir=layer/upper,workdir=layer/work none keys")
+	defer u.Shell("umount -l keys")
+	u.Refused(u.Start(), cli.ExitUsage, "a new container would lose it")
+	u.isEmpty()
 }

@@ -95,7 +95,7 @@ func TestTheRolePrivacyRepeatsErasuresBeforeARestoreIsAccepted(t *testing.T) {
 	p.End(syscall.SIGTERM)
 	u.Shell("mv 'my shop' lost")
 
-	p = u.Up("--restore", "backups", "--share-file", "lost/share", "--backup-to", "none")
+	p = u.Up("--restore", "backups", "--share-file", "keys/share", "--backup-to", "none")
 	u.Await(p, "--role privacy")
 	u.Shell("cloakroom erase --yes " + erased + u.asPrivacy())
 	u.Shell("cloakroom restrict --all " + restricted + u.asPrivacy())

@@ -126,6 +126,9 @@ func (b *banner) shareAdvice() string {
 		return what + b.ShareInFolder + ",\nso anybody who can read this folder or a copy of it can read everybody. Move the file to another disk\n" +
 			"and name it once with --share-file. Keep a copy of it on another machine.\n\n"
 	}
+	if b.Restored && isFilePath(b.Share) && !b.HasShareCommand {
+		return "Later starts read the share from " + b.Share + ", so leave it there. They must leave out --restore.\n\n"
+	}
 	if b.Example == nil {
 		return ""
 	}

@@ -79,6 +79,9 @@ func (r *runner) run(ctx context.Context) (err error) {
 		r.job.children.Wait()
 	}
 	err = daemon.Run(ctx, r.env, options)
+	if r.flags.share == "" && errors.As(err, new(*node.ShareFileError)) {
+		err = cli.WithHint(err, "Name the right share with --share-file. Or move that file aside, and the node waits for `cloakroom unseal`.")
+	}
 	return errors.Join(r.explainOldFolder(err), shutErr)
 }
 

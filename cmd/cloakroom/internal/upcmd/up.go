@@ -163,29 +163,9 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 		return err
 	}
 	defer folder.Close()
-	if len(f.restore) == 0 && f.joinToken == "" {
-		if err := folder.resumeFounding(f.share); err != nil {
-			return err
-		}
-	}
-	saved, err := folder.readSettings()
+	saved, err := f.savedSettings(env, folder)
 	if err != nil {
 		return err
-	}
-	if err := saved.checkMissing(f.settings); err != nil {
-		return err
-	}
-	founded, _ := folder.Founded() // a later step reports an error
-	if !founded {
-		saved = settings{folder: folder} // those of an interrupted attempt do not count
-	}
-	if !f.line.names("safe") && (founded || len(f.restore) > 0) {
-		f.settings.Safe = saved.Safe // a restore takes it from the backup
-	}
-	if founded && f.settings.MemoryOnly && !saved.MemoryOnly {
-		if err := checkMemoryOnly(folder); err != nil {
-			return cli.UsageError(err)
-		}
 	}
 	r := &runner{env: env, dialer: dialer, flags: f, schema: schema, settings: saved, backupsWereOff: saved.BackupTo == noBackups,
 		joined: f.joinToken != "" || folder.HasJoined()}
@@ -194,6 +174,39 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 		return err
 	}
 	return r.run(ctx)
+}
+
+// savedSettings returns the settings of the folder's node, and refuses flags that do not fit them. It first completes an
+// interrupted first run, and makes --safe follow the folder unless the user has named that flag.
+func (f *upFlags) savedSettings(env *cli.Env, folder *upFolder) (settings, error) {
+	if len(f.restore) == 0 && f.joinToken == "" {
+		if err := folder.resumeFounding(f.share); err != nil {
+			return settings{}, err
+		}
+	}
+	saved, err := folder.readSettings()
+	if err != nil {
+		return settings{}, err
+	}
+	if err := saved.checkMissing(f.settings); err != nil {
+		return settings{}, err
+	}
+	founded, _ := folder.Founded() // a later step reports an error
+	if !founded {
+		saved = settings{folder: folder} // those of an interrupted attempt do not count
+	}
+	if !f.line.names("safe") && (founded || len(f.restore) > 0) {
+		f.settings.Safe = saved.Safe // a restore takes it from the backup
+	}
+	if saved.Safe && !f.settings.Safe {
+		backupcmd.Warner(env)("--safe=false lifts no limit that is set already: `cloakroom principals update` and audit.keep in " + configFile + " do")
+	}
+	if founded && f.settings.MemoryOnly && !saved.MemoryOnly {
+		if err := checkMemoryOnly(folder); err != nil {
+			return settings{}, cli.UsageError(err)
+		}
+	}
+	return saved, nil
 }
 
 // exists reports whether there may be a file at path.
