@@ -92,6 +92,9 @@ func TestClockSkewWarningLastsUntilCorrected(t *testing.T) {
 		follow(t, first.node, "check its time synchronization", func() { wall.set(0) })
 		first.waitWarning(false, "the clock of")
 		if securemem.ErasureOn() { // any other build always warns
+			for _, unlimited := range []string{"shop", "clinic"} {
+				s.must(first.node.Operators().Revoke(t.Context(), "dev", unlimited))
+			}
 			first.waitWarning(false, `"warnings"`)
 		}
 	})
