@@ -29,7 +29,7 @@ func TestGatewayInitLimitsNewPrincipalsAndAddsNoBudgetToStoredOnes(t *testing.T)
 	g := newGatewayRig(t)
 	g.equal("a warning of unsafe tokens", strings.Contains(g.as("operator", "health --json"), "unsafe-tokens"), false)
 	for _, name := range []string{"gateway-sign-in", "gateway-session"} {
-		g.contains(name, g.as("access", "principals list | grep '^"+name+" '"), "change 100000/1h")
+		g.contains(name, regexp.MustCompile("(?m)^"+name+" .*").FindString(g.as("access", "principals list")), "change 100000/1h")
 	}
 	g.as("access", "principals budget gateway-sign-in --change-budget none")
 	g.as("access", "gateway init --config gateway.yaml")

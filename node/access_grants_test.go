@@ -79,7 +79,7 @@ func TestEachRoleDoesItsJobAndNoOther(t *testing.T) {
 	})
 }
 
-func TestOnlyANewAbilityToEraseOrWriteGetsTheDefaultBudgets(t *testing.T) {
+func TestOnlyANewPrincipalGetsTheDefaultBudgetsForErasuresAndChanges(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators)
 		want := func(name, erasures, changes string) {
@@ -104,7 +104,10 @@ func TestOnlyANewAbilityToEraseOrWriteGetsTheDefaultBudgets(t *testing.T) {
 		h.createWithApprovals(2, sysapi.Grant{Name: "reader", Actions: []string{"read"}, AllFields: true})
 		want("reader", "", "")
 		h.withApproval(h.updateGrant("reader", sysapi.GrantChange{Add: true, Actions: []string{"erase"}}))
-		want("reader", "100/1h 500/24h", "")
+		want("reader", "", "")
+		if got := strings.Join(h.principal("reader").Warnings, " "); !strings.Contains(got, "update reader --erase-budget") {
+			t.Errorf("got the warnings %q, want the command that limits it", got)
+		}
 	})
 }
 

@@ -218,7 +218,7 @@ func messagesOf(from *siteMachine, report health.Report) (messages []message) {
 
 // isAboutTheRig reports whether a warning is true of every node in a test, whatever the operator does.
 func isAboutTheRig(f health.Finding) bool {
-	return f.Is(healthcode.MemoryProtection, healthcode.UnsafeTokens)
+	return f.Code == "memory-protection" || f.Code == "unsafe-tokens"
 }
 
 // members returns the machines that the operator counts as the cluster.

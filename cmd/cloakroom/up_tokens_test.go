@@ -68,7 +68,7 @@ func TestHealthNamesEveryTokenWithoutALimit(t *testing.T) {
 	u.followUnsafe("limit each with the command that", "app", mend("app"))
 	u.Shell("cloakroom erase --yes " + u.deposit()) // a budget is enough
 
-	u.wantOutput(manage+"update auditor --add --action erase --erase-budget none 2>&1", "can erase everybody")
+	u.wantOutput(manage+"update auditor --add --action erase 2>&1", "can erase everybody")
 	u.followUnsafe("limit each with the command that", "auditor", mend("auditor"))
 
 	u.wantOutput(manage+"create cleanup --role app --erase-budget none --change-budget none --out cleanup.token 2>&1", "can erase and overwrite everybody")

@@ -13,19 +13,14 @@ func DefaultEraseBudgets() []string { return []string{"100/1h", "500/24h"} }
 // DefaultChangeBudgets returns the budgets for changes of a grant that names none.
 func DefaultChangeBudgets() []string { return []string{"1000/1h", "5000/24h"} }
 
-// AddDefaultBudgets limits g if it erases or changes people, and has neither budgets for that nor the word "none".
-// had are the actions of the stored grant that g replaces, if any. What those could do already gets no budget.
-func AddDefaultBudgets(g *sysapi.Grant, had []string) {
-	if erases(g.Actions) && !erases(had) {
+// AddDefaultBudgets limits a new grant if it erases or changes people, and has neither budgets for that nor the word "none".
+func AddDefaultBudgets(g *sysapi.Grant) {
+	if slices.Contains(g.Actions, string(actions.Erase)) || slices.Contains(g.Actions, string(actions.ScheduleErase)) {
 		g.EraseBudgets = listOr(g.EraseBudgets, DefaultEraseBudgets())
 	}
-	if actions.Any(g.Actions, actions.WritesValues) && !actions.Any(had, actions.WritesValues) {
+	if actions.Any(g.Actions, actions.WritesValues) {
 		g.ChangeBudgets = listOr(g.ChangeBudgets, DefaultChangeBudgets())
 	}
-}
-
-func erases(list []string) bool {
-	return slices.Contains(list, string(actions.Erase)) || slices.Contains(list, string(actions.ScheduleErase))
 }
 
 // AddRoleDefaults gives g the settings of role for which it names nothing.

@@ -73,9 +73,7 @@ func changedGrant(view *directory.View, now time.Time, p *directory.Principal, c
 	addsAction := slices.ContainsFunc(c.Actions, func(a string) bool { // only actions that concern people count
 		return !slices.Contains(want.Actions, a) && !slices.Contains([]string{"schema-read", "schema-write", "status", "metrics", "backup"}, a)
 	})
-	had := want.Actions
 	grants.Apply(&want, c)
-	grants.AddDefaultBudgets(&want, had)
 	g, err := grantFrom(view, now, &want)
 	if err != nil && oldFaults != nil && err.Error() == oldFaults.Error() && !addsAction {
 		err = nil // the old grant has the same faults since a schema change, and they must not block narrowing it

@@ -94,7 +94,7 @@ func newGrant(view *directory.View, now time.Time, want *sysapi.Grant) (director
 	if r := view.RequestNamed(want.Name); r != nil && r.Expires > now.Unix() && repeats(&r.Grant) {
 		return asNamed, nil
 	}
-	grants.AddDefaultBudgets(want, nil)
+	grants.AddDefaultBudgets(want)
 	return grantFrom(view, now, want)
 }
 

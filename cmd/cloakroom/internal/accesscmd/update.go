@@ -32,8 +32,8 @@ To remove a part of the grant, use --issuer none, --expires never, --budget none
 --actor-budget none, --erase-budget none, --change-budget none or --require-actor=false.
 --purpose any allows every purpose. --role changes only the actions.
 
-An update adds no budget for what the principal could do before. If it lets the principal
-erase or write for the first time, that gets the default budgets of create.
+An update adds no budget for erasures or changes by itself. So name one when you add
+such an action. Otherwise the command warns, and so does health.
 
 You need the action access. Widening a grant needs a second person's approval if
 creating the wider grant would. A looser budget or a shorter --erase-delay needs
