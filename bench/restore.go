@@ -172,7 +172,8 @@ func (n *node) restart(ctx context.Context) error {
 func (n *node) restore(ctx context.Context, file backupFile) (err error) {
 	c := n.cluster
 	command := []string{c.program, "up", n.folder(), "--listen", n.api, "--restore", file.File, "--share-file", c.path("init/share-1"),
-		"--cluster", file.Cluster, "--backup-to", "none", "--accept-unknown-erasures"}
+		"--cluster", file.Cluster, "--backup-to", "none", "--accept-unknown-erasures",
+		"--revoke-old-tokens=false"} // the metrics are read with the first operator token
 	if c.run.unlocked {
 		command = append(command, "--memory-lock", "off")
 	}
