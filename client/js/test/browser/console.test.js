@@ -564,7 +564,9 @@ test("every view of a restored cluster says so first, and an erasure that finds 
   await own.run("node init --config old.yaml --single-person --print-secrets --out init");
   const old = own.start("node run --config old.yaml");
   await old.printed(READY);
-  await own.run(`principals create eraser --role eraser --all-domains --out eraser.token --addr ${operator} --token-file init/access.token`);
+  await own.run(
+    `principals create eraser --role eraser --all-domains --out eraser.token --addr ${operator} --token-file init/access.token`,
+  );
   const made = await own.run(`backup save b.tar --json --addr ${operator} --token-file init/operator.token`);
   await old.end();
   await own.run(`backup restore b.tar --config new.yaml --cluster ${JSON.parse(made).cluster}`);

@@ -300,7 +300,8 @@ test("with one account, a reader gets at most their budget, and no address", asy
 
 test("an erasure ends a name, and the names that the person saw", async () => {
   await gitea.enter({
-    command: "cloakroom principals create privacy --role privacy --out privacy.token --token-file cloakroom-data/access.token",
+    command:
+      "cloakroom principals create privacy --role privacy --out privacy.token --token-file cloakroom-data/access.token",
   });
   await gitea.enter({ command: `cloakroom erase --block-source ${grace.marker} --token-file privacy.token` });
   await ada.goto(`${repo}/issues/1`);
