@@ -195,15 +195,6 @@ func (n *Node) disk() *cluster.Disk {
 	}
 }
 
-// checkAge calls Config.CheckAge if the folder is that of a cluster's only node. Members of larger clusters compare
-// their folders with each other, and custodians who order a recovery have chosen the state themselves.
-func (n *Node) checkAge(view *directory.View, index uint64) error {
-	if n.cfg.CheckAge == nil || n.restoring != nil || n.recoverer.RecoveryOrdered() || !n.isOnlyMemberOf(view) {
-		return nil
-	}
-	return n.cfg.CheckAge(n.ctx, StoredDirectory{Fingerprint: n.ClusterFingerprint(), View: view, Index: index})
-}
-
 // wallClock adapts Config.Now to the clock interface of package cluster.
 type wallClock struct{ now func() time.Time }
 

@@ -220,6 +220,11 @@ func TestAdviceOnBackupsThatAServingClusterCouldNotLoad(t *testing.T) {
 		s.awaitEpoch(2)
 
 		s.must(s.node.Backups().ReportStore(t.Context(), sysapi.BackupStore{ID: "a", Name: "/backups/", Failure: "no room"}))
+		saysToDelete := func(w sysapi.Warning) bool { return strings.Contains(w.Action, "delete its backups") }
+		if warnings := s.clusterHealth().Nodes[0].Warnings; slices.ContainsFunc(warnings, saysToDelete) {
+			t.Errorf("about the folder that the node loads, got %v", warnings)
+		}
+		s.must(s.node.Backups().ReportStore(t.Context(), sysapi.BackupStore{ID: "b", Name: "/other/", Failure: "no room"}))
 		isCautious := func(w sysapi.Warning) bool {
 			return strings.Contains(w.Action, "backup forget") && strings.Contains(w.Action, "their only copy")
 		}

@@ -93,6 +93,8 @@ type Node struct {
 	recoverer  *admin.Recoverer
 	upgrader   *upgrade.Upgrader
 
+	oldFolder error // of Config.CheckAge, if a recovery was ordered; only Run uses it
+
 	platformKeys *workload.Refresher
 	verifier     *workload.Verifier
 

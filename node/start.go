@@ -36,7 +36,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.folder != nil {
 		n.running.Go(func() { n.monitor.WatchStart(ctx) }) // ends when Run returns
 	}
-	for _, step := range append(n.firstSteps(), n.upgrader.ReachFloor, n.startShards, n.finishRestore, n.registerAsLoader, n.finish) {
+	for _, step := range append(n.firstSteps(), n.upgrader.ReachFloor, n.startShards, n.requireRecovery, n.finishRestore, n.registerAsLoader, n.finish) {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("start node: %w", err)
 		}

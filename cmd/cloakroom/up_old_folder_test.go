@@ -78,6 +78,28 @@ func TestANodeStartsBesideNewerBackupsThatAreDeclaredACopys(t *testing.T) {
 	p.End(syscall.SIGTERM)
 }
 
+func TestRecoverStartsAnOldFolderOnlyIfItRecoversSomething(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	kept, _ := u.rollBack()
+	order := func() (node, command *upuser.Program) {
+		node = u.Background("cloakroom", "node", "run", "--config", "my shop/node.yaml")
+		u.poll("the node is sealed", func() bool { return strings.Contains(u.Shell("cloakroom status || true"), "sealed") })
+		return node, u.Background("sh", "-c", u.Exports+"exec cloakroom recover --yes --share-file "+upuser.Share+" --from $PWD/$("+newestBackup+")")
+	}
+	node, command := order()
+	u.Refused(node, cli.ExitFailed, olderThanBackup)
+	command.End(syscall.SIGKILL)
+
+	u.Shell("rm -r 'my shop/data/shards'/*")
+	node, command = order()
+	<-command.Ended
+	if !command.ProcessState.Success() {
+		t.Fatalf("recover: %s%s", &command.Log, &node.Log)
+	}
+	u.resolves(kept, "")
+	node.End(syscall.SIGTERM)
+}
+
 func TestOneBackupOfTheDirectoryExposesASnapshotOfARunningNode(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	p := u.Up("--backup-to", "backups", "--backup-every", "1h")

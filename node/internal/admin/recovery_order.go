@@ -7,9 +7,11 @@ import (
 	"reflect"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"cloakroom"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/wait"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/stage"
 	"cloakroom/securemem/recovery"
@@ -113,6 +115,21 @@ func (r *Recoverer) collectorFor(order sysapi.RecoveryOrder) (*recovery.Collecto
 
 // RecoveryOrdered reports whether custodians have given this node all shares for a recovery.
 func (r *Recoverer) RecoveryOrdered() bool { return r.ordered.Load() }
+
+// AwaitConfirmed waits until the ordered recovery is confirmed or has failed, and reports whether it was confirmed.
+func (r *Recoverer) AwaitConfirmed(ctx context.Context) bool {
+	for {
+		r.mu.Lock()
+		state := r.job.progress().State
+		r.mu.Unlock()
+		if state == sysapi.Recovering || state == sysapi.Recovered {
+			return true
+		}
+		if state == sysapi.Failed || wait.For(ctx, 100*time.Millisecond) != nil {
+			return false
+		}
+	}
+}
 
 // FollowRecovery returns the progress of the recovery with that ticket. confirm lets its plan go ahead.
 func (r *Recoverer) FollowRecovery(ticket string, confirm bool) (sysapi.RecoveryProgress, error) {
