@@ -52,7 +52,7 @@ class Grants:
         cls.operator = operator
         cls.token = token
         for name, flags in GRANTS.items():
-            create = f"principals create {name} {flags} --out {name}"
+            create = f"principals create {name} {flags} --change-budget none --erase-budget none --out {name}"
             create += " --purpose shop,support,billing --action deposit,update,read,resolve,search,erase,schema-read"
             cls.operate(create)
 
