@@ -175,7 +175,9 @@ func (d *day) interrupt(seed int) {
 		lost := filepath.Join(d.Home, "lost")
 		must(d.T, os.Rename(d.Dir, lost))
 		d.start("--restore", d.folder(), "--share-file", upuser.Share, "--accept-unknown-erasures")
-		must(d.T, os.Rename(filepath.Join(lost, "script.token"), d.token("script")))
+		for _, own := range []string{"script", "privacy"} {
+			must(d.T, os.Rename(filepath.Join(lost, own+".token"), d.token(own)))
+		}
 		d.restored = true
 	}
 	d.connect()

@@ -44,7 +44,7 @@ ends the undo of earlier changes with 'backup revert'.
 If the cluster has one share in a file, as with 'cloakroom up', this command does all
 steps:
 
-  cloakroom keys rekey --replace --share-file DIR/share --token-file DIR/operator.token`,
+  cloakroom keys rekey --replace --share-file SHARE --token-file DIR/operator.token`,
 		Args: cli.WantArgs(0, "name each custodian with --custodian, and give the share on standard input or with --share-file"),
 	}
 	flags := c.Flags()

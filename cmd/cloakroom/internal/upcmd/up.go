@@ -191,7 +191,10 @@ func (f *upFlags) savedSettings(env *cli.Env, folder *upFolder) (settings, error
 	if err := saved.checkMissing(f.settings); err != nil {
 		return settings{}, err
 	}
-	founded, _ := folder.Founded() // a later step reports an error
+	founded, err := folder.Founded()
+	if err != nil {
+		return settings{}, cli.UsageError(err)
+	}
 	if !founded {
 		saved = settings{folder: folder} // those of an interrupted attempt do not count
 	}
