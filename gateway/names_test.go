@@ -219,7 +219,7 @@ func gatewayAndSealedCluster(g *gatewayRig) {
 	copied := bob.copy()
 	g.equal("probes", []int{ada.call("/livez", "").status, ada.call("/readyz", "").status}, "[200 200]")
 	g.node.End(os.Interrupt)
-	g.Shell("mv 'my shop/share' share")
+	g.Shell("mv " + upuser.Share + " share")
 	g.Await(g.Start(), "waits for: cloakroom unseal")
 	upuser.Until(g.T, "the node is sealed", func() bool { return strings.Contains(g.Shell("cloakroom status --token-file '' || true"), "sealed") })
 	got := make([]any, 5)
