@@ -53,6 +53,8 @@ export async function startSite() {
       ],
     },
   );
+  const access = `--addr ${gateway.node.operator} --token-file cloakroom-data/access.token`;
+  await gateway.place.run(`principals create eraser --action erase --out cloakroom-data/eraser.token ${access}`);
   async function call(method, path, body, token = "app") {
     const response = await fetch(`http://${gateway.node.api}/v1/${path}`, {
       method,

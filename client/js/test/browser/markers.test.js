@@ -17,7 +17,7 @@ await gateway.place.run(
 );
 // Firefox asks for an icon.
 const POLICY = `${strictPolicy(gateway.url)}; img-src 'self'`;
-const erase = ({ id }) => call("DELETE", `subjects/${id}`);
+const erase = ({ id }) => call("DELETE", `subjects/${id}`, undefined, "eraser");
 const idsOf = (requests) => new Set(requests.flatMap(({ ids }) => ids));
 
 app.routes["/react.js"] = execFileSync("esbuild", ["--bundle", "--minify", "--loader=jsx", "--jsx=automatic"], {
