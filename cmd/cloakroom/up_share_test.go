@@ -219,7 +219,7 @@ func TestARestoreNeedsAPlaceForBackupsAndChecksTheSigner(t *testing.T) {
 	u.refusedExactly(cli.ExitUsage, "is signed by "+cluster, restore...)
 	u.Shell("echo damaged >keys/share.fingerprint")
 	withCluster := u.refusedExactly(cli.ExitUsage, "holds no fingerprint", restore...)
-	u.Shell("echo sha256:" + strings.Repeat("A", 43) + " >keys/share.fingerprint")
+	upuser.WriteText(t, u.Home, "keys/share.fingerprint", "\ufeffsha256:"+strings.Repeat("A", 43)+"\r\n") // as Notepad saves it
 	u.refusedExactly(cli.ExitFailed, "may be forged", restore...)
 	u.isEmpty()
 

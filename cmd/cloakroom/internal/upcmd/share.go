@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"cloakroom/client"
+	"cloakroom/internal/charset"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/wholefile"
 	"cloakroom/securemem/recovery"
@@ -90,7 +91,7 @@ func readFingerprint(share string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	fingerprint := strings.TrimSpace(string(text))
+	fingerprint := strings.TrimSpace(string(charset.Decode(text)))
 	if client.CheckFingerprint(fingerprint) != nil {
 		return "", fmt.Errorf("%s holds no fingerprint", share+fingerprintSuffix)
 	}
