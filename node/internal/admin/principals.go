@@ -86,6 +86,7 @@ func newGrant(view *directory.View, now time.Time, want *sysapi.Grant) (director
 	repeats := func(earlier *directory.Grant) bool {
 		g := asNamed
 		keepExpiry(&g, earlier, want.Expires)
+		keepChosenBudgets(&g, earlier)
 		return g.Hash() == earlier.Hash()
 	}
 	if p := view.PrincipalNamed(want.Name); p != nil && repeats(&p.Grant) {
@@ -104,6 +105,7 @@ func (s *Service) checkExisting(p *directory.Principal, want *sysapi.Grant, gran
 	const rotate = ": 'cloakroom principals rotate' gives it a new one, and its --help shows the steps"
 	now := s.cluster.Now().Unix()
 	keepExpiry(&grant, &p.Grant, want.Expires)
+	keepChosenBudgets(&grant, &p.Grant)
 	switch state := principalState(p, now); {
 	case state != "live":
 		return differs("is " + state)
@@ -137,6 +139,15 @@ func (s *Service) checkExisting(p *directory.Principal, want *sysapi.Grant, gran
 func keepExpiry(g, earlier *directory.Grant, requested string) {
 	if _, err := dates.ParseDuration(requested); err == nil && earlier.Expires != 0 {
 		g.Expires = min(g.Expires, earlier.Expires)
+	}
+}
+
+// keepChosenBudgets gives g earlier's budgets for reads if they have the same numbers. An update stores a default
+// budget as a chosen one, and a repeated request would then not match.
+func keepChosenBudgets(g, earlier *directory.Grant) {
+	sameNumbers := func(a, b directory.Budget) bool { return a.People == b.People && a.Seconds == b.Seconds }
+	if slices.EqualFunc(g.Budgets, earlier.Budgets, sameNumbers) {
+		g.Budgets = earlier.Budgets
 	}
 }
 

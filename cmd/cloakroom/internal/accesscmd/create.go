@@ -115,9 +115,13 @@ func keepStoredErase(ctx context.Context, server *client.Client, g *client.Grant
 		return err
 	}
 	at := slices.IndexFunc(list, func(p client.Principal) bool { return p.Name == g.Name })
-	if at >= 0 && !slices.Contains(list[at].Actions, "schedule-erase") {
-		g.Actions[slices.Index(g.Actions, "schedule-erase")] = "erase"
+	if at < 0 || !slices.Contains(list[at].Actions, "erase") {
+		return nil
 	}
+	if !slices.Contains(list[at].Actions, "schedule-erase") {
+		g.Actions = slices.DeleteFunc(g.Actions, func(action string) bool { return action == "schedule-erase" })
+	}
+	g.Actions = append(g.Actions, "erase")
 	return nil
 }
 
@@ -207,6 +211,9 @@ func noteLimits(env *cli.Env, g *client.Grant) {
 
 // noteChosen names the limits of a new grant that come from a default or from --like.
 func noteChosen(env *cli.Env, g client.Grant, given func(flag string) bool) {
+	if slices.Contains(g.Actions, "erase") {
+		g.EraseDelay = "" // it protects nobody from this grant
+	}
 	grants.Limits(&g, func(flag, text string) {
 		if !given(flag) {
 			fmt.Fprintf(env.Err, "Note: %s gets the %s %s. --%s sets another.\n", g.Name, strings.ReplaceAll(flag, "-", " "), cli.Printable(text), flag)
