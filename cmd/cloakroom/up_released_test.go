@@ -124,7 +124,7 @@ func TestUpOpensTheFolderOfRelease050(t *testing.T) {
 	u.wantOutput("cloakroom erase --yes --schedule "+releasedID+"1 2>&1 || true", "erase budget 1/24h")
 
 	// The node saves a backup at its start. The report on the old path stays, because the new folder may be a copy.
-	u.Await(p, "every 12h to "+backups+", and kept for 45d")
+	u.Await(p, "every 12h and at a stop, to "+backups+", and kept for 45d")
 	u.poll("the cluster knows both paths", func() bool {
 		return strings.Contains(u.Shell("cloakroom backup forget /unknown"+asOperator+" 2>&1 || true"), fmt.Sprintf("%q", []string{"/tmp/up-0.5.0/backups/", backups}))
 	})

@@ -66,6 +66,7 @@ func TestAFirstRunRefusesAnUnsafePlaceForTheShare(t *testing.T) {
 		"dangling":            "may be the share of another cluster",
 		"unmounted/share":     "mount its disk",
 		"keys":                "want the path of a new file",
+		"new/":                "want the path of a file",
 		"-":                   "want the path of a new file",
 	} {
 		u.Refused(u.Start("--share-file", path, "--backup-to", "backups"), cli.ExitUsage, want)
@@ -159,10 +160,19 @@ func TestAnOlderFolderKeepsItsSettingsAndIsWarnedOfUntilItsShareHasMoved(t *test
 		p = u.Up("--share-file", upuser.Share)
 	})
 	p.End(syscall.SIGTERM)
-	if out := u.Up().Out.String(); strings.Contains(out, "unlocks the data") {
+	if out := u.Up().Out.String(); strings.Contains(out, "can read everybody") {
 		t.Errorf("it still warns of the share:\n%s", out)
 	}
 	u.Shell("cloakroom erase --yes " + u.deposit())
+}
+
+func TestADiskThatIsLostBeforeTheFirstBackupWithPeopleGetsARestoreCommand(t *testing.T) {
+	u := longUpUser(t, testing.Short())
+	flags := []string{"--share-file", upuser.Share, "--backup-to", "backups"}
+	u.Up(flags...).End(syscall.SIGKILL)
+	u.Shell("rm -r 'my shop'")
+	u.Ready(u.runPrinted(u.refusedExactly(cli.ExitUsage, "has no backup with people", flags...)))
+	u.resolves(u.deposit(), "")
 }
 
 // interruptAfterTheShare leaves the folder as a first run does that is killed after it has written the share.
@@ -182,7 +192,7 @@ func TestAnInterruptedFirstRunGoesOnWithItsOwnShareAndOverwritesNoOther(t *testi
 	u.Shell("cp " + foreign + " keys/share")
 	u.Refused(u.Start(), cli.ExitUsage, "may be the share of another cluster")
 	u.Shell("cmp " + foreign + " keys/share; cp copy keys/share")
-	u.Up()
+	u.Await(u.Up(), "WITHOUT THE SHARE")
 	u.resolves(u.deposit(), "")
 	u.Shell("cmp copy keys/share; ! grep founding 'my shop/up.json'")
 }

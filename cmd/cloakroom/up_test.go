@@ -123,7 +123,7 @@ func TestUpExplainsTheShareBeforeItUsesTheWord(t *testing.T) {
 	t.Parallel()
 	banner := newUpUser(t).Up().Out.String()
 	before, after, _ := strings.Cut(banner, "The share is the secret that unlocks the data and the backups.")
-	if strings.Contains(before, " share") || !strings.Contains(after, "Copy both to another machine") {
+	if strings.Contains(before, " share") || !strings.Contains(after, "Keep a copy of both on another machine") {
 		t.Errorf("want the explanation first:\n%s", banner)
 	}
 }

@@ -85,6 +85,34 @@ func TestARepeatedCreateAcceptsTheRoleAppAsItWasStored(t *testing.T) {
 		" --erase-budget none --change-budget none --out shop.token")
 	u.wantOutput(manage+"create shop --role app --out shop.token --if-not-exists 2>&1", "without a budget")
 	u.fails(manage+"create shop --role login --out shop.token --if-not-exists", "another grant")
+
+	u.Shell(manage + "update shop --erase-budget 100/1h --erase-budget 500/24h --change-budget 1000/1h --change-budget 5000/24h") // as health advises
+	u.Shell(manage + "create shop --role app --out shop.token --if-not-exists")
+	u.Shell(manage + "update shop --add --action schedule-erase")
+	u.Shell(manage + "create shop --role app --action schedule-erase --out shop.token --if-not-exists")
+}
+
+func TestAGrantThatErasesAtOnceIsPromisedNoDelay(t *testing.T) {
+	t.Parallel()
+	u := newUpUser(t).withTwoShards()
+	u.Up("--backup-to", "none")
+	if notes := u.Shell(manage + "create privacy --role privacy --out privacy.token 2>&1"); strings.Contains(notes, "erase delay") {
+		t.Error(notes)
+	}
+}
+
+func TestAJoinedNodeLimitsNoStoredToken(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	u.Up("--advertise", "127.0.0.1", "--backup-to", "none")
+	u.Shell("cloakroom join-token create --out n2.join" + asOperator)
+	second := []string{"up", "n2", "--name", "n2", "--memory-lock", "off", "--advertise", "127.0.0.1", "--listen", newUpUser(t).Addrs[0]}
+	p := u.Background("cloakroom", append(second, "--join-token-file", "n2.join")...)
+	u.Await(p, "ready https")
+	p.End(syscall.SIGTERM)
+
+	u.Shell("cp 'my shop'/*.token n2")
+	u.Await(u.Background("cloakroom", second...), "ready https")
+	u.Shell("cloakroom erase --yes " + u.deposit())
 }
 
 func TestTheRolePrivacyRepeatsErasuresBeforeARestoreIsAccepted(t *testing.T) {

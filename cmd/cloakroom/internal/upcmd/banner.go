@@ -67,11 +67,11 @@ func (b *banner) Text() string {
 	if b.Example != nil {
 		say("The token does all that an application needs. Its budget of people to read is %s.\n", AppBudget)
 		if b.Settings.AppLimited {
-			say("It erases only after a delay, and has budgets for erasures and changes. `%s principals list` shows them.\n", program)
+			say("It erases only after a delay, and has budgets for erasures and changes. `principals list` shows them to access.token.\n")
 		}
 	}
 	if s := b.Settings; b.Saving {
-		say("Changes are backed up every %s to %s, and kept for %s. The audit log is saved there too. Only backups on another disk survive the loss of this one.\n", s.Every, s.BackupTo, s.MaxAge)
+		say("Changes are backed up every %s and at a stop, to %s, and kept for %s. The audit log is saved there too. Only backups on another disk survive the loss of this one.\n", s.Every, s.BackupTo, s.MaxAge)
 	}
 	if b.Browser != "" {
 		say("Browsers send their grants to %s\n", b.Browser)
@@ -79,13 +79,13 @@ func (b *banner) Text() string {
 	text.WriteString(b.shareAdvice())
 	text.WriteString(b.restoreAdvice())
 	if b.RevokedOld {
-		say("The lost folder's tokens no longer work, but those that you created do.")
+		say("The lost folder's tokens do not work at this node, but those that you created do.")
 		if b.offersApp() {
-			say("Give the application the new app.token.")
+			say("Unless this is a rehearsal, give the application the new app.token.")
 		}
 	}
 	if b.Restored {
-		say("Copy operator.token and access.token to another machine. `health` lists what else is left to do.")
+		say("Copy operator.token and access.token to another machine. `health` lists what else is left to do, with commands for operator.token.")
 		say("An erasure that was cancelled after the backup is scheduled again, and `erase --pending` lists it.\n")
 	}
 	say("Next, in another terminal:\n")
@@ -119,7 +119,7 @@ func (b *banner) Text() string {
 	return text.String()
 }
 
-// shareAdvice says what to do with a new share, or with one that lies in the folder.
+// shareAdvice says what to do with the share. Every run says it, because the first may have been interrupted.
 func (b *banner) shareAdvice() string {
 	const what = "The share is the secret that unlocks the data and the backups. It is in "
 	if b.ShareInFolder != "" {
@@ -129,19 +129,19 @@ func (b *banner) shareAdvice() string {
 	if b.Restored && isFilePath(b.Share) && !b.HasShareCommand {
 		return "Later starts read the share from " + b.Share + ", so leave it there. They must leave out --restore.\n\n"
 	}
-	if b.Example == nil {
+	if !isFilePath(b.Share) || !exists(b.Share) {
 		return ""
 	}
 	text := what + b.Share + ".\nThe cluster's fingerprint is " + b.Fingerprint + "\n"
 	if b.HasFingerprintFile {
 		text += "It is in " + b.Share + fingerprintSuffix + ", so that a restore can refuse a forged backup.\n"
 	}
-	text += "Copy both to another machine now. WITHOUT THE SHARE, EVERYBODY IS LOST.\n"
+	text += "Keep a copy of both on another machine. WITHOUT THE SHARE, EVERYBODY IS LOST.\n"
 	if b.HasShareCommand {
 		text += "Starts with --share-command do not read the file, so store the share where that command finds it.\n"
 	}
 	if b.Saving {
-		text += "If this folder is lost, repeat the command of this run. It then says how to restore the backups.\n"
+		text += "If this folder is lost, run `up` with the same folder, --share-file and --backup-to. It then prints the command that restores it.\n"
 	}
 	return text + "\n"
 }
@@ -152,7 +152,7 @@ func (b *banner) restoreAdvice() (lines string) {
 		lines += "This node was restored, and shows no value yet. Repeat the erasures, revocations, restrictions, holds and blocks\n" +
 			"from " + b.UnknownSince.Format(time.RFC3339) + " on. Then start it again with --accept-unknown-erasures.\n"
 		if !b.Joined {
-			lines += "A token of the role privacy can repeat all but the revocations. If you have none:\n\n" +
+			lines += "A token of the role privacy can repeat all but the revocations, by pseudonym. If you have none:\n\n" +
 				"  cloakroom principals create privacy --role privacy --out privacy.token --token-file " + quote(b.Folder.Token("access")) + "\n"
 		}
 	}

@@ -118,17 +118,21 @@ func (s *settings) checkLostDisk(ctx context.Context, f upFlags) (warning string
 	switch {
 	case err != nil:
 		warning = fmt.Sprintf("%s is empty, and %s may have the backups of its lost disk (%s).", s.folder.dir, to, cli.ErrorText(err))
+	case old == nil && isFilePath(f.share) && exists(f.share):
+		return "", cli.WithHint(shareExistsError(f.share), fmt.Sprintf("If %s had a node, mount its disk. %s has no backup with people, "+
+			"so mount that disk too, if it is missing.\nTo restore a backup that has only the schema and the tokens, run:%s",
+			s.folder.dir, to, strings.TrimRight(s.restoreCommand(f), "\n")))
 	case old == nil:
 		return "", nil
 	default:
-		warning = fmt.Sprintf("%s is empty, but %s has a backup of another cluster with %d people, from %s.\n"+
+		warning = fmt.Sprintf("%s is empty, but %s has a backup with %d people, from %s.\n"+
 			"The data disk may be lost, or not mounted. Mount it, or restore the people:%s"+
 			"People who were erased after the backup reappear, and later revocations and restrictions are lost. To repeat those before the node\n"+
 			"serves, leave out --accept-unknown-erasures.",
 			s.folder.dir, to, old.Subjects, old.Completed().Format(time.RFC3339), s.restoreCommand(f))
 	}
 	if f.initOnce {
-		return "", cli.WithHint(errors.New("no cluster was created, because of --init-once"), warning+"\nTo begin anew, name other places with --share-file and --backup-to.")
+		return "", cli.WithHint(errors.New("no cluster was created beside the backups of an earlier one"), warning+"\nTo begin anew, name other places with --share-file and --backup-to.")
 	}
 	return warning, nil
 }

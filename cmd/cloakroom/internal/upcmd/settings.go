@@ -65,6 +65,7 @@ func (f *upFolder) readSettings() (settings, error) {
 // apply changes s as the flags in asked say. It tests a new destination for backups, but not the saved one, because
 // the node must also start while that destination is unreachable. It returns what it has created there.
 func (s *settings) apply(ctx context.Context, asked settings, joined bool) (created createdPaths, _ error) {
+	becomesSafe := asked.Safe && !s.Safe
 	s.Safe = asked.Safe
 	s.Founding = ""
 	s.Every = cmp.Or(asked.Every, s.Every)
@@ -74,7 +75,7 @@ func (s *settings) apply(ctx context.Context, asked settings, joined bool) (crea
 	switch _, _, err := backupcmd.ParseSchedule("--backup-", s.Every, s.MaxAge); {
 	case err != nil:
 		return nil, err
-	case asked.BackupTo == "" && s.BackupTo == "" && (s.Safe && !joined || asked.Every != "" || asked.MaxAge != ""):
+	case asked.BackupTo == "" && s.BackupTo == "" && (becomesSafe && !joined || asked.Every != "" || asked.MaxAge != ""):
 		return nil, cli.Usagef("name a folder on another disk, or s3://BUCKET/PREFIX/, with --backup-to; if something else takes the backups, write --backup-to none")
 	case asked.BackupTo == "" || asked.BackupTo == noBackups:
 		s.BackupTo = cmp.Or(asked.BackupTo, s.BackupTo)

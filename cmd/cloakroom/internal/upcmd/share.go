@@ -34,8 +34,7 @@ func (s *settings) checkNewShare(path string) error {
 		return cli.Usagef("--share-file: a copy of the node's folder would show everybody, and the share would be lost with it: name a path outside %s", s.folder.dir)
 	}
 	if _, err := os.Lstat(path); err == nil {
-		return cli.WithHint(cli.Usagef("--share-file: %s exists, and may be the share of another cluster: name a new file for a new cluster", path),
-			fmt.Sprintf("If %s had a node, mount its disk, or restore its backups with --restore.", s.folder.dir))
+		return cli.WithHint(shareExistsError(path), fmt.Sprintf("If %s had a node, mount its disk, or restore its backups with --restore.", s.folder.dir))
 	}
 	if err := checkDurable(filepath.Dir(path), s.folder.dir); err != nil {
 		return cli.Usagef("--share-file: %w", err)
@@ -49,6 +48,10 @@ func (s *settings) checkNewShare(path string) error {
 	}
 	trial.Discard()
 	return nil
+}
+
+func shareExistsError(path string) error {
+	return cli.Usagef("--share-file: %s exists, and may be the share of another cluster: name a new file for a new cluster", path)
 }
 
 // sharePath returns where the node's share is, or was last. It returns "" if the node knows no such place.

@@ -198,6 +198,9 @@ func (f *upFlags) savedSettings(env *cli.Env, folder *upFolder) (settings, error
 	if !founded {
 		saved = settings{folder: folder} // those of an interrupted attempt do not count
 	}
+	if !founded && f.joinToken != "" && !f.line.names("safe") {
+		saved.AppLimited = true // the cluster keeps its grants, also if this folder gets the tokens later
+	}
 	if !f.line.names("safe") && (founded || len(f.restore) > 0) {
 		f.settings.Safe = saved.Safe // a restore takes it from the backup
 	}
@@ -231,6 +234,8 @@ func (f upFlags) check() error {
 		return cli.Usagef("--api-name: want a DNS name or an IP address, without a port")
 	case f.advertise != "" && slices.Contains(local, listen) && !slices.Contains(local, f.advertise):
 		return cli.Usagef("--advertise: other machines cannot reach --listen %s: leave that out, or give it the host 0.0.0.0", f.listen)
+	case strings.HasSuffix(f.share, "/"):
+		return cli.Usagef("--share-file: want the path of a file, such as %sshare", f.share)
 	case f.before != "" && len(f.restore) == 0:
 		return cli.Usagef("--before: name the backups with --restore")
 	case (revokes || f.oldWiped || expires) && len(f.restore) == 0:

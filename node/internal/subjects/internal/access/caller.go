@@ -178,7 +178,7 @@ func (c *Caller) Authorize(entry *gate.Entry, r *policy.Request, now int64) (pol
 }
 
 var errRestored = cloakroom.Because(cloakroom.ErrUnavailable,
-	"the cluster was restored from a backup, and shows or stores no value until custodians accept that later erasures are unknown")
+	"the cluster was restored from a backup, and shows or stores no value until its owners accept that later erasures are unknown")
 
 // withholdValues removes the actions that show or store values, until a restore is accepted. The backup may
 // lack erasures and blocks, and an erased person must not be read, nor a blocked source create a person.
