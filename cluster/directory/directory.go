@@ -98,7 +98,7 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 		}
 		if cmd.RecordErasures != nil || cmd.SetFlags != nil && len(cmd.SetFlags.Place) > 0 || cmd.UpdateGrant != nil || cmd.SetBudgets != nil ||
 			cmd.RevokePrincipal != nil || cmd.SuspendPrincipal != nil || cmd.RotateToken != nil || cmd.EndOldTokens != nil ||
-			cmd.PutPlatform != nil || cmd.RemovePlatform != nil || cmd.SetPlatformKeys != nil {
+			cmd.PutPlatform != nil || cmd.RemovePlatform != nil || cmd.SetPlatformKeys != nil || cmd.ConfirmShare != nil {
 			m.urgent.Store(index)
 		}
 	}

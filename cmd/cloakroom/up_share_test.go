@@ -113,6 +113,39 @@ func TestSomebodyNewRestoresALostDiskWithOnlyThePrintedCommands(t *testing.T) {
 	p.End(syscall.SIGTERM)
 }
 
+func TestARestoreWorksRightAfterTheShareWasReplaced(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	flags := []string{"--backup-to", "backups", "--backup-every", "1h"}
+	p := u.Up(flags...)
+	ada := u.deposit()
+	p.End(syscall.SIGTERM)
+	u.Shell("cp -a backups earlier")
+	p = u.Up()
+	u.poll("the start is saved", func() bool {
+		return u.Shell(newestBackup+" | xargs basename") != u.Shell("cd earlier; ls *"+fullBackups+" | tail -1")
+	})
+	u.Shell("cloakroom keys rekey --replace --share-file keys/share" + asOperator)
+	u.poll("the new share opens a backup", func() bool {
+		return u.Shell("cloakroom backup verify backups --share-file keys/share >/dev/null 2>&1 && echo opens || true") == "opens"
+	})
+	u.cutPower(p)
+
+	flags = append(flags, "--share-file", "keys/share", "--accept-unknown-erasures", "--restore")
+	u.Shell("rm -r 'my shop'")
+	p = u.Start(append(flags, "backups")...)
+	u.Ready(p)
+	u.resolves(ada, "")
+	p.End(syscall.SIGTERM)
+
+	u.Shell("rm -r 'my shop'")
+	p = u.Start(append(flags, "earlier")...)
+	u.Refused(p, cli.ExitUsage, u.Shell("ls keys/share.old-*"))
+	p = u.runPrinted(p)
+	u.Ready(p)
+	u.resolves(ada, "")
+	p.End(syscall.SIGTERM)
+}
+
 func TestUpRemembersItsShareAndWaitsWhileThatIsMissing(t *testing.T) {
 	u := longUpUser(t, testing.Short())
 	p := u.Up()

@@ -216,3 +216,6 @@ func TrimSecret(text []byte) []byte {
 	}
 	return bytes.TrimSpace(bytes.TrimPrefix(text, []byte(charset.Mark)))
 }
+
+// OldShareFile returns the path at which `keys rekey --replace` keeps the share with that fingerprint, which was at path.
+func OldShareFile(path, fingerprint string) string { return path + ".old-" + fingerprint }

@@ -57,9 +57,9 @@ last hour, one per hour for the last day, and one per day before that. It also k
 those from just before many people were changed or erased, at once or slowly. With
 --every, the command keeps running. It saves if something has changed, and at least
 twice a day. It also saves seconds after a revert or a cancelled erasure, and when it
-is stopped. Seconds after an erasure, restriction, objection, hold, block, revocation or
-grant update, it saves the directory. After a failure it says why, and tries again. For a
-timer, --wait does that, and --addr may list several nodes, with commas.
+is stopped. Seconds after an erasure, restriction, objection, hold, block, revocation, grant
+update or rekey, it saves the directory. After a failure it says why, and tries again. For
+a timer, --wait does that, and --addr may list several nodes, with commas.
 
   cloakroom backup save /var/backups/cloakroom --every 4m --max-age 30d --incremental-audit
 

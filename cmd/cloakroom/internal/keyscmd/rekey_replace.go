@@ -44,7 +44,7 @@ func replaceShareFile(ctx context.Context, env *cli.Env, server *client.Client, 
 		return err
 	}
 	// Older backups need the old share. Its file name contains the fingerprint of the shares that those backups ask for.
-	kept := path + ".old-" + fingerprint
+	kept := cli.OldShareFile(path, fingerprint)
 	if _, err := os.Stat(kept); err != nil {
 		if err := cli.WriteNew(kept, old, []byte("\n")); err != nil {
 			return err

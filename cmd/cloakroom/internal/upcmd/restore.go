@@ -45,6 +45,9 @@ func restoreStandalone(ctx context.Context, env *cli.Env, job *backupJob, config
 	if err != nil {
 		return err
 	}
+	if err := f.refuseReplacedShare(made); err != nil {
+		return err
+	}
 	made.EarlierRestore = nil // the banner has this warning
 	backupcmd.PrintRestore(env.Err, made, &nodefile.File{})
 	if f.expireOld && s.savesBackups() {
