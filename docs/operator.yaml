@@ -470,7 +470,7 @@ paths:
                 properties:
                   changed: { type: boolean, description: "Also true if this node lacks a replica of a shard." }
                   undone: { type: boolean, description: "The backup may lack a revert or a cancelled erasure, so the next one is urgent." }
-                  urgent_index: { type: integer, description: "The directory's log index of the last erasure, restriction, objection, hold, block, revocation or grant update. A backup whose `directory.snap` has a lower index lacks it." }
+                  urgent_index: { type: integer, description: "The directory's log index of the last erasure, restriction, objection, hold, block, revocation, grant update or confirmation of a new share. A backup whose `directory.snap` has a lower index lacks it." }
         default: { $ref: "#/components/responses/Problem" }
   /v1/sys/backups/audit:
     get:
@@ -603,6 +603,7 @@ paths:
                 only_logs: { type: array, items: { type: string }, description: "The nodes with audit files that only the folder has." }
                 audit_gap: { type: string, description: "A running node whose log is not all saved, with the reason." }
                 audit_nearly_full: { type: boolean, description: "The audit logs take over 80 % of the room that the disk has for them." }
+                other_history: { type: array, items: { type: string }, description: "The names of the one or two files that restore the latest backup of another history. It needs level 11." }
       responses:
         "200":
           description: "The report is recorded."

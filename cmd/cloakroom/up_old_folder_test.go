@@ -62,6 +62,41 @@ func TestARolledBackDiskDoesNotServeBesideNewerBackups(t *testing.T) {
 	u.Refused(u.Start(), cli.ExitFailed, olderThanBackup) // the restored cluster has replaced it
 }
 
+func TestARolledBackDiskThatHasSavedItsOwnBackupIsStillRefused(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	p := u.Up(timedBackups...)
+	ada := u.deposit()
+	u.Shell("cloakroom principals create officer --action erase --out officer.token --token-file 'my shop/access.token'")
+	p.End(syscall.SIGTERM)
+	u.Shell("cp -a 'my shop' snapshot")
+	p = u.Up()
+	bob := u.deposit()
+	u.Shell("cloakroom erase --yes --token-file officer.token " + ada)
+	p.End(syscall.SIGTERM)
+	knowsBetter := u.Shell(newestBackup)
+
+	u.Shell("rm -r 'my shop'; mv snapshot 'my shop'; mv backups disk; mkdir backups")
+	u.Up().End(syscall.SIGTERM)
+	p = u.Up()
+	u.Shell("rmdir backups; mv disk backups")
+	u.wantBadBackups(knowsBetter)
+	p.End(syscall.SIGTERM)
+	if got := u.Shell("cloakroom backup verify backups 2>&1 || true"); strings.Contains(got, "--cluster") || !strings.Contains(got, knowsBetter+" (people: 1; erased: 1;") {
+		t.Errorf("want the two histories told apart, and no --cluster, got:\n%s", got)
+	}
+
+	refused := u.Start()
+	u.Refused(refused, cli.ExitFailed, knowsBetter+", from")
+	p = u.runPrinted(refused)
+	u.Ready(p)
+	u.resolves(bob, "")
+	if got := u.Shell("cloakroom resolve --field email " + ada + " || true"); strings.Contains(got, "ada@") {
+		t.Errorf("the erased person is back: %s", got)
+	}
+	p.End(syscall.SIGTERM)
+	u.Ready(u.Background("cloakroom", "up", "my shop-restored"))
+}
+
 func TestANodeStartsBesideNewerBackupsThatAreDeclaredACopys(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	kept, _ := u.rollBack()
@@ -98,6 +133,7 @@ func TestRecoverStartsAnOldFolderOnlyIfItRecoversSomething(t *testing.T) {
 	}
 	u.resolves(kept, "")
 	node.End(syscall.SIGTERM)
+	u.Up().End(syscall.SIGTERM) // the confirmation outlasts the process
 }
 
 func TestOneBackupOfTheDirectoryExposesASnapshotOfARunningNode(t *testing.T) {
@@ -113,7 +149,11 @@ func TestOneBackupOfTheDirectoryExposesASnapshotOfARunningNode(t *testing.T) {
 	u.cutPower(p)
 
 	u.Shell("mv 'my shop' current; mv snapshot 'my shop'")
-	u.Refused(u.Start(), cli.ExitFailed, "-auto.directory.tar")
+	refused := u.Start()
+	u.Refused(refused, cli.ExitFailed, "-auto.directory.tar")
+	if command := printedCommand(refused); strings.Count(command, "--restore ") != 2 {
+		t.Errorf("want the directory and the people restored, got %s", command)
+	}
 	u.Shell("rm -r 'my shop'; mv current 'my shop'")
 	u.Up().End(syscall.SIGTERM) // the power cut alone is no rollback
 }

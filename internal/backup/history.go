@@ -13,6 +13,9 @@ func (m *Manifest) NewerThan(view *directory.View, index uint64) bool {
 		// If the backup existed at the node's own restore or recovery, the operator has chosen another state on purpose.
 		return m.Recoveries > view.Lineage.Serial && m.Created > view.Lineage.At
 	}
+	if m.Restarts < view.Restarts() && !view.KeepsShardsInMemory() {
+		return false // custodians have recovered shards since, and so have chosen this folder
+	}
 	if len(m.Indexes) > 0 && m.Indexes[directory.DirectoryGroup] > index { // an erasure does not raise the epoch
 		return true
 	}
@@ -47,4 +50,17 @@ func Line(own *Archive, files []*Archive) (line, others []*Archive) {
 		line, last = append(line, f), f
 	}
 	return line, others
+}
+
+// WithPeople returns the backups from which the state of a is restored: a itself, and if that has only the directory, the
+// newest of files with people from before it in its line, if there is one.
+func (a *Archive) WithPeople(files []*Archive) []*Archive {
+	if a.Shards > 0 {
+		return []*Archive{a}
+	}
+	line, _ := Line(a, slices.DeleteFunc(slices.Clone(files), func(f *Archive) bool { return f.Created > a.Created }))
+	if people := Choose(line).People; people != nil {
+		return []*Archive{a, people}
+	}
+	return []*Archive{a}
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -11,6 +12,8 @@ import (
 const (
 	// NameTime is the layout of the time in a [FileName].
 	NameTime = "20060102T150405.000Z"
+	// FolderIDPrefix begins the name of the file that identifies a folder. A mount point without its disk lacks that file.
+	FolderIDPrefix = "cloakroom-folder-"
 	// ExpiresSuffix follows a backup's name in the name of a file that lets it be deleted in its turn,
 	// although it is of an earlier or another history. That file holds ExpiresText.
 	ExpiresSuffix = ".expires"
@@ -38,23 +41,40 @@ func IsDirectoryName(name string) bool {
 	return strings.HasPrefix(name, "cloakroom-") && strings.HasSuffix(name, ".directory.tar")
 }
 
-// Choices lists backups for the user to choose from, one on a line.
-// Of those with the same history and kind, it lists the first.
+// Choices lists backups for the user to choose from, one on a line. Of those with the same history and kind, it lists
+// the first. If copies of a cluster went on separately, it tells how to choose between them.
 func Choices(files []*Archive) (text string) {
+	var listed []*Archive
 	for i, a := range files {
 		alike := func(b *Archive) bool { return a.SameHistory(b) && !a.Diverged(b) && a.Shards == b.Shards }
-		if slices.ContainsFunc(files[:i], alike) {
-			continue
+		if !slices.ContainsFunc(files[:i], alike) {
+			listed = append(listed, a)
 		}
+	}
+	diverged := slices.ContainsFunc(listed, func(a *Archive) bool { return slices.ContainsFunc(listed, a.Diverged) })
+	if diverged {
+		slices.SortStableFunc(listed, func(a, b *Archive) int { return cmp.Compare(a.Created, b.Created) })
+	}
+	for _, a := range listed {
 		holds := fmt.Sprintf("people: %d", a.Subjects)
 		if a.Shards == 0 {
 			holds = "only the directory"
+		} else if diverged {
+			holds += fmt.Sprintf("; erased: %d", a.erased())
 		}
-		if slices.ContainsFunc(files, func(b *Archive) bool { return a.Fingerprint() != b.Fingerprint() }) {
+		if SeveralSigners(files) {
 			// This is too short for --cluster, which must not come from the file that it checks.
 			holds += fmt.Sprintf("; signed by %.15s…", a.Fingerprint())
 		}
 		text += fmt.Sprintf("\n  %s (%s; recoveries and restores before it: %d)", a.Name, holds, a.Recoveries)
 	}
+	if diverged {
+		text += "\nIf a node's disk went back to an earlier state, choose the history that ended first: the later one lacks its erasures."
+	}
 	return text
+}
+
+// SeveralSigners reports whether the backups have different fingerprints.
+func SeveralSigners(files []*Archive) bool {
+	return slices.ContainsFunc(files, func(a *Archive) bool { return a.Fingerprint() != files[0].Fingerprint() })
 }

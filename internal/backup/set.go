@@ -61,6 +61,14 @@ func (a *Archive) Positions() (list [][2]uint64) {
 	return list
 }
 
+// erased counts the erased pseudonyms in the shards.
+func (a *Archive) erased() (n uint64) {
+	for _, s := range a.shards {
+		n += s.Erased
+	}
+	return n
+}
+
 // ErasedSince counts the pseudonyms that were erased between an older backup with shards and a.
 func (a *Archive) ErasedSince(older *Archive) (n uint64) {
 	for i, s := range a.shards[:min(len(a.shards), len(older.shards))] {

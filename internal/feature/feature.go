@@ -24,3 +24,6 @@ func (l Level) JoinTokenEnd() bool { return l >= 11 }
 
 // PlannedStops reports whether the directory records the nodes that were reported as safe to stop.
 func (l Level) PlannedStops() bool { return l >= 11 }
+
+// OtherHistoryFiles reports whether every node accepts a report on a folder that names the backups of another history.
+func (l Level) OtherHistoryFiles() bool { return l >= 11 }

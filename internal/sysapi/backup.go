@@ -100,7 +100,8 @@ type SavedBackup struct {
 type BackupComparison struct {
 	Changed bool `json:"changed"`          // the backup may lack a change; also true if the node cannot tell
 	Undone  bool `json:"undone,omitempty"` // it may lack a revert or a cancelled erasure, so the next backup is urgent
-	// UrgentIndex is the directory's log index of the last erasure, restriction, objection, hold, block, revocation or grant update.
+	// UrgentIndex is the directory's log index of the last erasure, restriction, objection, hold, block, revocation, grant update
+	// or confirmation of a new share.
 	UrgentIndex uint64 `json:"urgent_index,omitempty"`
 }
 
@@ -133,6 +134,8 @@ type BackupStore struct {
 
 	AuditGap        string `json:"audit_gap,omitempty"`         // a running node whose log is not all saved, with the reason
 	AuditNearlyFull bool   `json:"audit_nearly_full,omitempty"` // the audit logs take over 80 % of the room that the disk has for them
+	// OtherHistory has the names of the one or two files that restore the latest of the Diverged backups. It needs level 11.
+	OtherHistory []string `json:"other_history,omitempty"`
 }
 
 // The codes with which a [BackupStore.Failure] may begin, before a colon and its text.

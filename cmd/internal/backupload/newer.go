@@ -7,62 +7,85 @@ import (
 	"strings"
 	"time"
 
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/backup"
 	"cloakroom/node"
 )
 
 // NewerError says that a node's folder is older than a backup of its cluster.
 type NewerError struct {
-	Folder      string
-	Backup      string    // the path or URL of the newest such backup
-	Saved       time.Time // when it began
+	Folder string
+	// Files has the path or URL of the latest such backup, and that of the one with its people if it has none. A restore
+	// must name them, because the folder may also have later backups that the old folder has saved.
+	Files       []string
+	Saved       time.Time // when the first of them began
 	Fingerprint string    // of the cluster, from the node's folder
 	MemoryOnly  bool      // the node has its people only from the backups
 }
 
 func (e *NewerError) Error() string {
 	return fmt.Sprintf("this node's folder is older than its own backup %s, from %s, so it may lack erasures and revocations",
-		e.Backup, e.Saved.Format(time.RFC3339))
+		e.Files[0], e.Saved.Format(time.RFC3339))
 }
 
 // CheckAge returns a [NewerError] if folder has a backup that the cluster has signed, with a newer directory than own.
 // It passes over the backups that may expire, and the files that it cannot read. Any other error means that it cannot tell.
 //
-// It reads the latest backups first, and ends at one from the node's own past, so a usual start reads one file. The
-// backups before that one cannot be told from those of a copy that has long stopped, and are left to `health`.
+// It reads the latest backups first. It ends at one from the node's own past, up to which a job has found no other history
+// in the folder, so a usual start reads one or two files.
 func CheckAge(ctx context.Context, folder Folder, own node.StoredDirectory, now time.Time) error {
 	all, err := folder.List(ctx)
 	if err != nil {
 		return err
 	}
 	named, renamed := backupNames(all, own.View.ClusterID[:4])
-	var past int64 // the time of the latest backup from the node's own past
-	check := func(name string) error {
+	cleared := min(clearedUntil(own.View, folder, all), now.UnixMilli()) // a wrong clock must not hide all later backups
+	var past int64                                                       // the time of the backup at which the search has ended
+	var newer []*backup.Archive                                          // the latest newer backup, and those that were read after it
+	for i, name := range slices.Concat(named, renamed) {
+		if past != 0 && i < len(named) {
+			continue
+		}
 		f := file{name: name}
 		if f.skim(ctx, folder) != nil || f.archive.Fingerprint() != own.Fingerprint || f.archive.Created <= past {
-			return ctx.Err()
+			if ctx.Err() != nil {
+				break
+			}
+			continue
 		}
-		a := f.archive
-		if a.NewerThan(own.View, own.Index) {
-			return &NewerError{Folder: folder.String(), Backup: a.Name, Saved: time.UnixMilli(a.Created).UTC(),
-				Fingerprint: own.Fingerprint, MemoryOnly: own.View.KeepsShardsInMemory()}
-		}
-		if a.Lineage == own.View.Lineage.ID && a.Created <= now.UnixMilli() { // a wrong clock must not hide all later backups
+		switch a := f.archive; {
+		case newer != nil || a.NewerThan(own.View, own.Index):
+			newer = append(newer, a)
+		case a.Lineage == own.View.Lineage.ID && a.Created <= cleared && i < len(named):
 			past = a.Created
 		}
-		return nil
-	}
-	for i := 0; i < len(named) && past == 0; i++ {
-		if err := check(named[i]); err != nil {
-			return err
+		if newer != nil && slices.ContainsFunc(newer[0].WithPeople(newer), hasPeople) {
+			break
 		}
 	}
-	for _, name := range renamed {
-		if err := check(name); err != nil {
-			return err
+	if newer == nil {
+		return ctx.Err()
+	}
+	refusal := &NewerError{Folder: folder.String(), Saved: time.UnixMilli(newer[0].Created).UTC(),
+		Fingerprint: own.Fingerprint, MemoryOnly: own.View.KeepsShardsInMemory()}
+	for _, a := range newer[0].WithPeople(newer) {
+		refusal.Files = append(refusal.Files, a.Name)
+	}
+	return refusal
+}
+
+func hasPeople(a *backup.Archive) bool { return a.Shards > 0 }
+
+// clearedUntil returns the time of the last backup after which a job has read the whole folder, if it has found no other
+// history then. Otherwise it returns 0. all is the folder's listing.
+func clearedUntil(view *directory.View, folder Folder, all []string) int64 {
+	for _, s := range view.BackupStores {
+		same := s.Name == folder.String() && slices.Contains(all, backup.FolderIDPrefix+s.ID)
+		if same && s.MaxAgeSec > 0 && s.Diverged == 0 {
+			return s.Saved
 		}
 	}
-	return nil
+	return 0
 }
 
 // backupNames picks the backups that do not expire from a folder's listing. named has those that a job has named for

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"cloakroom/cmd/internal/backupload"
@@ -67,9 +68,13 @@ func (s *server) backupPlaces(own node.StoredDirectory) (places []string, config
 
 // oldFolderHint says how `node run` goes on after a refusal by checkAge.
 func (s *server) oldFolderHint(newer *backupload.NewerError) string {
+	var files []string
+	for _, file := range newer.Files {
+		files = append(files, cli.ShellQuote(file))
+	}
 	return fmt.Sprintf("If the node's disk went back to an earlier state, move %s away, and restore the backups:\n\n"+
 		"    cloakroom backup restore %s --config %s --cluster %s\n\n%s",
-		s.file.Node.Data, cli.ShellQuote(newer.Folder), cli.ShellQuote(s.file.Path), newer.Fingerprint, MoveCopyHint(newer))
+		s.file.Node.Data, strings.Join(files, " "), cli.ShellQuote(s.file.Path), newer.Fingerprint, MoveCopyHint(newer))
 }
 
 // MoveCopyHint says how a node starts beside the newer backups of a copy, without giving up its own.

@@ -178,8 +178,8 @@ func contentWarnings(s *sysapi.BackupStore) (list []cluster.Warning) {
 	if s.Diverged > 0 {
 		list = append(list, cluster.Warning{Kind: healthcode.BackupMixed.String(),
 			Text: fmt.Sprintf("%s has %d backups of another history, from a copy of a node, a rehearsal, or before a recovery or a rollback, so a restore cannot choose", s.Name, s.Diverged),
-			Action: "if this node's disk went back to an earlier state, it may serve erased people: keep those backups, stop the node, and restore the newest of them; " +
-				"only if they are a copy's, stop the copy, and tell the real cluster to keep its own history, with " + expire})
+			Action: "if this node's disk went back to an earlier state, it may serve erased people: keep those backups, stop the node, and restore " + otherHistory(s) +
+				"; only if they are a copy's, stop the copy, and tell the real cluster to keep its own history, with " + expire})
 	}
 	if s.Earlier > 0 {
 		list = append(list, cluster.Warning{Kind: healthcode.BackupLeft.String(),
@@ -187,6 +187,18 @@ func contentWarnings(s *sysapi.BackupStore) (list []cluster.Warning) {
 			Action: "once nobody is missing, let them be deleted in their turn with " + expire})
 	}
 	return list
+}
+
+// otherHistory names the backups that restore the other history in a folder.
+func otherHistory(s *sysapi.BackupStore) string {
+	if len(s.OtherHistory) == 0 { // another node has the report
+		return "the history that ended first, whose files `cloakroom backup verify " + shellWord(s.Name) + "` lists"
+	}
+	var paths []string
+	for _, name := range s.OtherHistory {
+		paths = append(paths, shellWord(s.Name+name))
+	}
+	return strings.Join(paths, " together with ")
 }
 
 // localFolderWarnings warns of what a job has reported to this node alone.

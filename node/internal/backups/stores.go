@@ -31,6 +31,10 @@ func (s *Saver) ReportStore(ctx context.Context, report sysapi.BackupStore) erro
 	report.AuditGap = truncate(report.AuditGap)
 	report.OnlyLogs = report.OnlyLogs[:min(len(report.OnlyLogs), 8)]
 	report.OnlyLogs = slices.DeleteFunc(report.OnlyLogs, func(name string) bool { return !cloakroom.ValidName(name) })
+	report.OtherHistory = report.OtherHistory[:min(len(report.OtherHistory), 2)]
+	for i, name := range report.OtherHistory {
+		report.OtherHistory[i] = truncate(name)
+	}
 	store := directory.BackupStore{
 		ID:          report.ID,
 		Name:        report.Name,
@@ -84,6 +88,7 @@ func (s *Saver) Stores() sysapi.BackupStores {
 			r.OnlyLogs = nil
 			r.AuditGap = ""
 			r.AuditNearlyFull = false
+			r.OtherHistory = nil
 		}
 		if store.Saved > 0 {
 			r.Saved = time.UnixMilli(store.Saved).UTC()

@@ -16,6 +16,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/internal/backup"
+	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
@@ -42,6 +43,7 @@ func isHidden(s client.BackupStore) bool {
 // Several machines may have that path.
 type reports struct {
 	server   *client.Client
+	level    feature.Level      // of the cluster
 	schedule client.BackupStore // the name, and the command's interval and maximum age
 	known    []client.BackupStore
 	jobs     []client.BackupStore // the folders of any name to which a job saves with --max-age
@@ -60,6 +62,7 @@ func (r *series) loadReports(ctx context.Context, server *client.Client, name st
 	}
 	p := &reports{
 		server: server,
+		level:  feature.Level(all.Level),
 		jobs:   jobs,
 		schedule: client.BackupStore{
 			Name:      name,
@@ -285,6 +288,9 @@ func (p *reports) saved(
 		s.UsableEpoch = int(t.Usable.Lowest)
 		s.Earlier = t.Earlier
 		s.Diverged = t.Diverged
+		if p.level.OtherHistoryFiles() {
+			s.OtherHistory = t.Other
+		}
 		s.Stuck = stuckFile(t)
 		s.Predecessor = ""
 		if t.Predecessor != nil {

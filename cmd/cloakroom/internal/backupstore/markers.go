@@ -16,8 +16,7 @@ import (
 // A marker is a small file whose name says something about the folder or about one backup. A backup's marker is
 // younger than the backup, so a rule that deletes files by age never takes it first.
 const (
-	// idPrefix begins the name of the file that identifies a folder. A mount point without its disk lacks that file.
-	idPrefix = "cloakroom-folder-"
+	idPrefix = backup.FolderIDPrefix
 	// sharedPrefix begins the name of a file which says that two clusters have saved to the folder in turns.
 	sharedPrefix = "shared-"
 	// sparedSuffix follows a backup's name in the name of a file that exempts it from thinning.

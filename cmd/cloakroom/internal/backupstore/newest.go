@@ -31,9 +31,13 @@ func (l Location) Newest(ctx context.Context, warn func(string)) (found []Locati
 	}
 	set := backup.Choose(whole)
 	if _, others := backup.Line(set.Files[0], whole); len(others) > 0 {
-		return nil, fmt.Errorf("%s holds backups of several clusters, or of several histories of one, "+
-			"as after a copy of a node, a rehearsal or a recovery: "+
-			"name the files, or give --cluster the fingerprint that you noted. "+
+		if backup.SeveralSigners(whole) {
+			return nil, fmt.Errorf("%s holds backups of several clusters, or of several histories of one, as after new keys: "+
+				"name the files, or give --cluster the fingerprint that you noted. "+
+				"The newest of each are:%s", l, backup.Choices(set.Files))
+		}
+		return nil, fmt.Errorf("%s holds backups of several histories of one cluster, "+
+			"as after a rollback, a copy of a node, a rehearsal or a recovery: name the files of one. "+
 			"The newest of each are:%s", l, backup.Choices(set.Files))
 	}
 	if newest := set.Newest; newest != nil { // a restored cluster has the erasures of the backups from before

@@ -107,16 +107,22 @@ func supersedes(own, a *backup.Archive) bool {
 
 // lineOf returns the set of the listed backups that are in the same line of history as own.
 func lineOf(own *backup.Archive, list []entry) map[*backup.Archive]bool {
-	var files []*backup.Archive
-	for _, e := range list {
-		files = append(files, e.archive)
-	}
-	line, _ := backup.Line(own, slices.DeleteFunc(files, func(a *backup.Archive) bool { return a == nil }))
+	line, _ := backup.Line(own, archivesOf(list))
 	set := map[*backup.Archive]bool{}
 	for _, a := range line {
 		set[a] = true
 	}
 	return set
+}
+
+// archivesOf returns the listed backups that can be read.
+func archivesOf(list []entry) (files []*backup.Archive) {
+	for _, e := range list {
+		if e.archive != nil {
+			files = append(files, e.archive)
+		}
+	}
+	return files
 }
 
 // PruneUrgent deletes the backups at [Location.Urgent] that own supersedes, or that have expired.
@@ -140,7 +146,7 @@ func (s *Series) PruneUrgent(ctx context.Context, own *backup.Archive, t *Thinne
 		case superseded || expired:
 			t.remove(ctx, e.Location)
 		case !inLine[a] && !e.expires:
-			t.Diverged++
+			t.countDiverged(a)
 		}
 	}
 	return err

@@ -55,6 +55,9 @@ type Thinned struct {
 	// the backups that [Location.ExpireOld] has marked.
 	Earlier, Diverged int
 	Predecessor       *backup.Archive // see [predecessor]
+	// Other names the latest of the Diverged backups, and the one with its people if it has none.
+	Other  []string
+	latest *backup.Archive // the first of Other
 
 	Unreadable error // why one of the files cannot be read
 	Daily      bool  // earlier backups exist, and came about once a day or more often
@@ -69,6 +72,14 @@ func (t *Thinned) keep(a, own *backup.Archive) {
 		if i < len(t.Oldest) && slices.Compare(at[:], t.Oldest[i][:]) < 0 {
 			t.Oldest[i] = at
 		}
+	}
+}
+
+// countDiverged records that a is of another history.
+func (t *Thinned) countDiverged(a *backup.Archive) {
+	t.Diverged++
+	if t.latest == nil || a.Created > t.latest.Created {
+		t.latest = a
 	}
 }
 
@@ -138,6 +149,11 @@ func (s *Series) thinAt(ctx context.Context, own *backup.Archive, now time.Time)
 	if slices.ContainsFunc(all, func(name string) bool { return strings.HasSuffix(name, urgentSuffix) }) {
 		if err := s.PruneUrgent(ctx, own, &t); err != nil {
 			return t, err
+		}
+	}
+	if t.latest != nil {
+		for _, a := range t.latest.WithPeople(archivesOf(s.skimmed)) {
+			t.Other = append(t.Other, filepath.Base(a.Name))
 		}
 	}
 	if s.MaxAge == 0 {
@@ -312,7 +328,7 @@ func (t *Thinned) classify(own *backup.Archive, list []entry) (older, expiring [
 			if inLine[a] {
 				t.Earlier++
 			} else {
-				t.Diverged++
+				t.countDiverged(a)
 			}
 			t.keepIndefinitely(a, own)
 		case e.name != e.usual:

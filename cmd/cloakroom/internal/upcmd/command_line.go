@@ -49,14 +49,15 @@ func (c commandLine) without(names ...string) commandLine {
 	return c
 }
 
-// with puts the flag at the end, in place of an earlier one. A switch has no value.
+// with puts the flag at the end, in place of an earlier one. A switch has no value. Several values repeat the flag.
 func (c commandLine) with(name string, value ...string) commandLine {
 	c = c.without(name)
-	text := "--" + name
-	for _, word := range value {
-		text += " " + quote(word)
+	if len(value) == 0 {
+		c.flags = append(c.flags, givenFlag{name, "--" + name})
 	}
-	c.flags = append(c.flags, givenFlag{name, text})
+	for _, word := range value {
+		c.flags = append(c.flags, givenFlag{name, "--" + name + " " + quote(word)})
+	}
 	return c
 }
 

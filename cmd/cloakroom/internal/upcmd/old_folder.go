@@ -51,7 +51,7 @@ func (r *runner) restoreNewerCommand(newer *backupload.NewerError) string {
 			line = line.with("advertise", host)
 		}
 	}
-	line = line.with("restore", newer.Folder).with("backup-to", cmp.Or(s.BackupTo, newer.Folder)).with("accept-unknown-erasures")
+	line = line.with("restore", newer.Files...).with("backup-to", cmp.Or(s.BackupTo, newer.Folder)).with("accept-unknown-erasures")
 	if known, _ := readFingerprint(r.share); known != newer.Fingerprint {
 		line = line.with("cluster", newer.Fingerprint)
 	}
