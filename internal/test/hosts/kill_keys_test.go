@@ -234,7 +234,9 @@ func (k *killer) restore(ctx context.Context) error {
 func (k *killer) growAgain() {
 	k.at.Do("operator", "shards", "accept-loss", "--yes")
 	k.Join(k.at, fmt.Sprintf("r%d-2", k.restores), fmt.Sprintf("r%d-3", k.restores))
-	must(k.t, os.RemoveAll(filepath.Join(k.Dir, "backups")))
+	folder := filepath.Join(k.Dir, "backups")
+	must(k.t, os.RemoveAll(folder))
+	k.at.Do("operator", "backup", "forget", folder)
 }
 
 // crowd is the number of people who never change. They make a backup and a rewrap last long enough for a kill to interrupt them.
