@@ -72,7 +72,7 @@ for (const program in launches) {
         await shows("Other", "h1");
         assert.doesNotMatch(await page.evaluate(STORED), /Zwirn/);
 
-        await call("DELETE", `subjects/${eve.id}`);
+        await call("DELETE", `subjects/${eve.id}`, undefined, "eraser");
         await page.reload();
         await goBack();
         await gives(PLACES, everywhere(eve.label));
@@ -91,7 +91,7 @@ for (const program in launches) {
     test("no frame of a page from Turbo's cache has an erased name", async () => {
       const eve = await leaveTask("turbo");
       assert.doesNotMatch(await page.evaluate(STORED), /Zwirn/);
-      await call("DELETE", `subjects/${eve.id}`);
+      await call("DELETE", `subjects/${eve.id}`, undefined, "eraser");
       await pass(29);
       await page.evaluate(`void requestAnimationFrame(function look() {
         if ($("#next")) globalThis.firstFrame = ${PLACES};
