@@ -164,7 +164,7 @@ for (const tab of tabs) {
       const eve = await add("Eve");
       await open(FORM.replace("required", `value="${eve}" disabled`));
       await gives(`[${TEXT}, inPicker(":disabled").length, [...new FormData($("form"))]]`, ["Eve", 1, []]);
-      await call("DELETE", `subjects/${eve.id}`);
+      await call("DELETE", `subjects/${eve.id}`, undefined, "eraser");
       await pass(29);
       await gives(TEXT, eve.label);
     });
