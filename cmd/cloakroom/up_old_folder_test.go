@@ -87,7 +87,11 @@ func TestARolledBackDiskThatHasSavedItsOwnBackupIsStillRefused(t *testing.T) {
 
 	refused := u.Start()
 	u.Refused(refused, cli.ExitFailed, knowsBetter+", from")
+	u.Await(refused, "has served since that backup")
 	p = u.runPrinted(refused)
+	u.Await(p, "shows no value yet") // the erasures of the old folder must be repeated first
+	p.End(syscall.SIGTERM)
+	p = u.Background("cloakroom", "up", "my shop-restored", "--accept-unknown-erasures")
 	u.Ready(p)
 	u.resolves(bob, "")
 	if got := u.Shell("cloakroom resolve --field email " + ada + " || true"); strings.Contains(got, "ada@") {
@@ -151,8 +155,8 @@ func TestOneBackupOfTheDirectoryExposesASnapshotOfARunningNode(t *testing.T) {
 	u.Shell("mv 'my shop' current; mv snapshot 'my shop'")
 	refused := u.Start()
 	u.Refused(refused, cli.ExitFailed, "-auto.directory.tar")
-	if command := printedCommand(refused); strings.Count(command, "--restore ") != 2 {
-		t.Errorf("want the directory and the people restored, got %s", command)
+	if command := printedCommand(refused); !strings.Contains(command, "--restore "+u.Home+"/backups/ ") {
+		t.Errorf("want the folder restored, with the people and the audit logs of older backups, got %s", command)
 	}
 	u.Shell("rm -r 'my shop'; mv current 'my shop'")
 	u.Up().End(syscall.SIGTERM) // the power cut alone is no rollback

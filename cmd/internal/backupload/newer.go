@@ -15,9 +15,9 @@ import (
 // NewerError says that a node's folder is older than a backup of its cluster.
 type NewerError struct {
 	Folder string
-	// Files has the path or URL of the latest such backup, and that of the one with its people if it has none. A restore
-	// must name them, because the folder may also have later backups that the old folder has saved.
+	// Files has the path or URL of the latest such backup, and that of the one with its people if it has none.
 	Files       []string
+	SavedSince  bool      // the old folder has served since, and has saved a later backup
 	Saved       time.Time // when the first of them began
 	Fingerprint string    // of the cluster, from the node's folder
 	MemoryOnly  bool      // the node has its people only from the backups
@@ -26,6 +26,14 @@ type NewerError struct {
 func (e *NewerError) Error() string {
 	return fmt.Sprintf("this node's folder is older than its own backup %s, from %s, so it may lack erasures and revocations",
 		e.Files[0], e.Saved.Format(time.RFC3339))
+}
+
+// Sources returns what a restore must name. That is the folder, whose older backups may have audit logs, unless it has two histories.
+func (e *NewerError) Sources() []string {
+	if e.SavedSince {
+		return e.Files
+	}
+	return []string{e.Folder}
 }
 
 // CheckAge returns a [NewerError] if folder has a backup that the cluster has signed, with a newer directory than own.
@@ -42,6 +50,7 @@ func CheckAge(ctx context.Context, folder Folder, own node.StoredDirectory, now 
 	cleared := min(clearedUntil(own.View, folder, all), now.UnixMilli()) // a wrong clock must not hide all later backups
 	var past int64                                                       // the time of the backup at which the search has ended
 	var newer []*backup.Archive                                          // the latest newer backup, and those that were read after it
+	var latestOwn int64                                                  // the time of the latest backup that this folder has saved
 	for i, name := range slices.Concat(named, renamed) {
 		if past != 0 && i < len(named) {
 			continue
@@ -53,8 +62,13 @@ func CheckAge(ctx context.Context, folder Folder, own node.StoredDirectory, now 
 			}
 			continue
 		}
-		switch a := f.archive; {
-		case newer != nil || a.NewerThan(own.View, own.Index):
+		a := f.archive
+		isNewer := a.NewerThan(own.View, own.Index)
+		if !isNewer {
+			latestOwn = max(latestOwn, a.Created)
+		}
+		switch {
+		case newer != nil || isNewer:
 			newer = append(newer, a)
 		case a.Lineage == own.View.Lineage.ID && a.Created <= cleared && i < len(named):
 			past = a.Created
@@ -67,7 +81,7 @@ func CheckAge(ctx context.Context, folder Folder, own node.StoredDirectory, now 
 		return ctx.Err()
 	}
 	refusal := &NewerError{Folder: folder.String(), Saved: time.UnixMilli(newer[0].Created).UTC(),
-		Fingerprint: own.Fingerprint, MemoryOnly: own.View.KeepsShardsInMemory()}
+		SavedSince: latestOwn > newer[0].Created, Fingerprint: own.Fingerprint, MemoryOnly: own.View.KeepsShardsInMemory()}
 	for _, a := range newer[0].WithPeople(newer) {
 		refusal.Files = append(refusal.Files, a.Name)
 	}

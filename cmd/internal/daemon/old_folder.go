@@ -69,12 +69,21 @@ func (s *server) backupPlaces(own node.StoredDirectory) (places []string, config
 // oldFolderHint says how `node run` goes on after a refusal by checkAge.
 func (s *server) oldFolderHint(newer *backupload.NewerError) string {
 	var files []string
-	for _, file := range newer.Files {
+	for _, file := range newer.Sources() {
 		files = append(files, cli.ShellQuote(file))
 	}
 	return fmt.Sprintf("If the node's disk went back to an earlier state, move %s away, and restore the backups:\n\n"+
-		"    cloakroom backup restore %s --config %s --cluster %s\n\n%s",
-		s.file.Node.Data, strings.Join(files, " "), cli.ShellQuote(s.file.Path), newer.Fingerprint, MoveCopyHint(newer))
+		"    cloakroom backup restore %s --config %s --cluster %s\n\n%s%s",
+		s.file.Node.Data, strings.Join(files, " "), cli.ShellQuote(s.file.Path), newer.Fingerprint, SavedSinceHint(newer), MoveCopyHint(newer))
+}
+
+// SavedSinceHint says what a restore of the newer backups lacks, if the old folder has served since. Otherwise it returns "".
+func SavedSinceHint(newer *backupload.NewerError) string {
+	if !newer.SavedSince {
+		return ""
+	}
+	return "This node has served since that backup, and the restore lacks what it has accepted. Repeat those erasures before you accept\n" +
+		"the restore, and the writes afterwards. Keep the old folder until then: its audit log lists them.\n"
 }
 
 // MoveCopyHint says how a node starts beside the newer backups of a copy, without giving up its own.

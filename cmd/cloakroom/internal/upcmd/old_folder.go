@@ -34,14 +34,14 @@ func (r *runner) explainOldFolder(err error) error {
 		return err
 	}
 	return cli.WithHint(err, "If the node's disk went back to an earlier state, restore the backups into a new folder, and use that from now on:"+
-		r.restoreNewerCommand(newer)+r.copyHint(newer))
+		r.restoreNewerCommand(newer)+daemon.SavedSinceHint(newer)+"If you have restored them already, start that folder instead.\n"+r.copyHint(newer))
 }
 
 // restoreNewerCommand returns a paragraph with the command that restores the newer backups. It spells out what the old
 // folder remembers, because the new one will not.
 func (r *runner) restoreNewerCommand(newer *backupload.NewerError) string {
 	s := &r.settings
-	line := r.flags.line.without("init-once", "memory-only", "join-token-file")
+	line := r.flags.line.without("init-once", "memory-only", "join-token-file", "accept-unknown-erasures")
 	line.dir = s.folder.dir + "-restored"
 	if file, _, err := s.folder.readConfig(); err == nil {
 		if !line.names("listen") && file.API.Listen != connect.DefaultAddress {
@@ -51,7 +51,10 @@ func (r *runner) restoreNewerCommand(newer *backupload.NewerError) string {
 			line = line.with("advertise", host)
 		}
 	}
-	line = line.with("restore", newer.Files...).with("backup-to", cmp.Or(s.BackupTo, newer.Folder)).with("accept-unknown-erasures")
+	line = line.with("restore", newer.Sources()...).with("backup-to", cmp.Or(s.BackupTo, newer.Folder))
+	if !newer.SavedSince {
+		line = line.with("accept-unknown-erasures")
+	}
 	if known, _ := readFingerprint(r.share); known != newer.Fingerprint {
 		line = line.with("cluster", newer.Fingerprint)
 	}
