@@ -158,7 +158,7 @@ func TestAlertsFireAndHAProxyDropsNodesDuringAnOutage(t *testing.T) {
 	n1 := w.fleet.Node("n1")
 	_, err := w.get("https://" + n1.Place.Address(hosts.API) + "/v1/keys") // for the panels of requests
 	must(t, err)
-	n1.Do("access", "principals", "create", "app", "--action", "resolve", "--field", "display_name") // and of budgets
+	n1.Do("access", "principals", "create", "app", "--action", "resolve,update", "--field", "display_name") // and of budgets
 	w.awaitData("sum(cloakroom_ready) == 3")
 	w.await(3)
 	w.lint(n1)
