@@ -291,7 +291,8 @@ func rolesOf(singlePerson bool, custodians int) []role {
 		return directory.Grant{Actions: actions, Form: directory.FormMasked}
 	}
 	auditor := grant(directory.Audit, directory.SchemaRead, directory.SchemaWrite, directory.Status)
-	auditor.AllFields, auditor.AllDomains = true, true
+	auditor.AllFields = true
+	auditor.AllDomains = true
 	roles := []role{{"operator", grant(directory.Operate, directory.Status, directory.Metrics)}}
 	if singlePerson {
 		return append(roles, role{"access", grant(directory.Access)}, role{"auditor", auditor})

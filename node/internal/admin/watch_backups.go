@@ -150,7 +150,8 @@ func stoppedWarning(view *directory.View, s sysapi.BackupStore, forget string, n
 		w.Text = "a job has found " + s.Name + " without its earlier backups, so its disk may not be mounted"
 		w.Action = "mount the disk, and the next backup ends this warning; only if you have emptied or replaced the folder on purpose, run `cloakroom backup forget " + shellWord(s.Name) + "`"
 	case s.Failure != "":
-		w.Text, w.Action = fmt.Sprintf("the last backup to %s has failed (%s)", s.Name, s.Failure), "remove the cause, and the next backup ends this warning"+forget
+		w.Text = fmt.Sprintf("the last backup to %s has failed (%s)", s.Name, s.Failure)
+		w.Action = "remove the cause, and the next backup ends this warning" + forget
 	case view.Restore != nil && s.Unbounded && s.EverySec == 0 && s.Saved.UnixMilli() < view.Restore.At:
 		w.Kind = healthcode.BackupLeft.String()
 		w.Text = "nothing has been saved to " + s.Name + " since the restore, so nothing deletes its backups"
@@ -158,7 +159,8 @@ func stoppedWarning(view *directory.View, s sysapi.BackupStore, forget string, n
 	case s.Saved.IsZero(), silence <= directory.SaverSilence, s.EverySec == 0 && silence <= max(unusedFolder, time.Duration(s.MaxAgeSec)*time.Second):
 		return nil
 	default:
-		w.Text, w.Action = "nothing has been saved to "+s.Name+" since "+dates.Stamp(s.Saved)+", so nothing deletes its backups", "start the job that saves there"+forget
+		w.Text = "nothing has been saved to " + s.Name + " since " + dates.Stamp(s.Saved) + ", so nothing deletes its backups"
+		w.Action = "start the job that saves there" + forget
 		if s.EverySec == 0 {
 			w.Kind = healthcode.BackupLeft.String()
 		}

@@ -72,10 +72,12 @@ func (s *settings) apply(ctx context.Context, asked settings, joined bool) (crea
 	s.MaxAge = cmp.Or(asked.MaxAge, s.MaxAge)
 	s.MemoryOnly = s.MemoryOnly || asked.MemoryOnly
 	before := *s
+	hasSchedule := asked.Every != "" || asked.MaxAge != ""
+	needsPlace := hasSchedule || (becomesSafe && !joined)
 	switch _, _, err := backupcmd.ParseSchedule("--backup-", s.Every, s.MaxAge); {
 	case err != nil:
 		return nil, err
-	case asked.BackupTo == "" && s.BackupTo == "" && (becomesSafe && !joined || asked.Every != "" || asked.MaxAge != ""):
+	case asked.BackupTo == "" && s.BackupTo == "" && needsPlace:
 		return nil, cli.Usagef("name a folder on another disk, or s3://BUCKET/PREFIX/, with --backup-to; if something else takes the backups, write --backup-to none")
 	case asked.BackupTo == "" || asked.BackupTo == noBackups:
 		s.BackupTo = cmp.Or(asked.BackupTo, s.BackupTo)
