@@ -116,6 +116,7 @@ func TestReadLeasesOfIdleShardsAreRenewedWellBeforeTheyExpire(t *testing.T) {
 			w.truth.violated("no leases two minutes after the start: %s", w.standing())
 			return w
 		}
+		<-time.After(3 * time.Second) // the leases from the start are shorter, and have ended by then
 		for looks, short = 0, 0; looks < 5000; <-time.After(10 * time.Millisecond) {
 			look(w, 2*time.Second)
 		}
