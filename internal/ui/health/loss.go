@@ -106,10 +106,16 @@ func (c *Cluster) damagedFiles() (text string) {
 	return text
 }
 
-// refusesForLoss reports whether a node refuses requests only because every shard is stopped.
-// Starting other nodes does not help then.
+// refusesForLoss reports whether a node refuses requests only because its shards need nodes that were
+// removed, or are all stopped. Starting other nodes does not help then, and the shards' findings give the advice.
 func (c *Cluster) refusesForLoss(refusal string) bool {
-	return refusal == "unavailable" && len(c.Losses) == len(c.Shards) && !slices.ContainsFunc(c.Losses, func(l sysapi.Loss) bool { return !l.Stopped })
+	if refusal != "unavailable" {
+		return false
+	}
+	if len(c.assess("").Rejoin) > 0 {
+		return true
+	}
+	return len(c.Losses) == len(c.Shards) && !slices.ContainsFunc(c.Losses, func(l sysapi.Loss) bool { return !l.Stopped })
 }
 
 // StoppedShardsAdvice says what to do about the stopped shards. The ways that lose nothing come first.

@@ -70,6 +70,11 @@ func TestBringingNodesBackIsAdvisedBeforeStepsThatLoseData(t *testing.T) {
 		}, "n4 does not answer", "--dead"},
 		{"one is removed, and the other down", func(c *Cluster) { c.cutPower("n5"); c.removeDead("n4") }, "n5 does not answer", "--dead"},
 		{"both are removed", func(c *Cluster) { c.removeDead("n4", "n5") }, "is lost without n4 and n5: join n4 and n5 again", "for good"},
+		{"another node refuses requests before the shard is stopped", func(c *Cluster) {
+			c.removeDead("n4", "n5")
+			c.Losses = nil
+			c.Checkup.Nodes[1].Refusal = "unavailable"
+		}, "no majority of shard 0: join n4 and n5 again", "for good"},
 		{"their logs were in memory", func(c *Cluster) { c.Recovery = "none"; c.removeDead("n4", "n5") }, "is lost for good: run `cloakroom recover`", "again"},
 		{"the directory was recovered without them", func(c *Cluster) {
 			c.removeDead("n4", "n5")
