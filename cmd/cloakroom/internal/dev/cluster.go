@@ -28,6 +28,8 @@ type cluster struct {
 	browsers *browserPorts
 	port     *sharedListener // the API port of the only node, which stays open during a reset; else nil
 
+	reservations []net.Conn // see reservePort
+
 	mu    sync.Mutex
 	slots []*nodeSlot
 }
@@ -88,6 +90,9 @@ func consecutive(first string, n int) ([]string, error) {
 
 // start opens all API ports, then starts the nodes in order. The first node founds the cluster.
 func (c *cluster) start(ctx context.Context) error {
+	if err := c.reservePorts(ctx); err != nil {
+		return err
+	}
 	listeners := make([]net.Listener, len(c.slots))
 	defer func() {
 		for _, listener := range listeners {
@@ -152,9 +157,6 @@ func (c *cluster) startNode(ctx context.Context, s *nodeSlot, listener net.Liste
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.node = n
-	if s.cluster != "" {
-		s.cluster = n.ClusterAddr()
-	}
 	return nil
 }
 
@@ -426,6 +428,7 @@ func (c *cluster) list(urlOf func(addr string) string) []nodeInfo {
 // close closes all API ports first, so that no running request loses its shard. It then kills all
 // nodes at once: no data is kept, so an orderly shutdown would gain nothing.
 func (c *cluster) close() error {
+	defer c.releasePorts()
 	nodes := c.runningNodes()
 	faults := make([]error, 2*len(nodes))
 	for round, end := range []func(*node.Node) error{(*node.Node).Shut, (*node.Node).Kill} {
