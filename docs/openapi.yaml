@@ -2266,7 +2266,7 @@ components:
         origin: { type: string, maxLength: 128, description: "The page's origin as a browser sends it, such as `https://shop.example`." }
         form: { type: string, enum: [plain, masked], description: "Only for a grant to read. The default is the least masked form that the caller's grant allows." }
         ttl: { type: string, default: 2m, description: "From `1s` to `10m`. The grant expires sooner if the caller's token does." }
-        write: { type: boolean, description: "Store the fields of one person, and read nothing." }
+        write: { type: boolean, description: "Store the fields of one person, and read nothing. A grant for a new person needs `provisional`. It writes until the claim, or only once with `false`." }
         provisional: { $ref: "#/components/schemas/Provisional" }
         domain: { $ref: "#/components/schemas/Name" }
         purpose: { $ref: "#/components/schemas/Name" }

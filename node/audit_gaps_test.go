@@ -71,7 +71,7 @@ func TestTrimsAndRestoresAreAuditGapsOnlyForPeopleWhoMayPredateThem(t *testing.T
 		chosen := deposited{ID: newID()}
 		l.callSubject("PUT", chosen, "", ada, "Cloakroom-Drawn", justNow).want(t, 201, "")
 		l.callSubject("PUT", old, "", ada, "Cloakroom-Drawn", justNow).want(t, 200, "")
-		form := l.mint(`"write":true,"fields":["display_name"]`)
+		form := l.mint(`"write":true,"provisional":false,"fields":["display_name"]`)
 		l.browserListener().browserDeposit(form, withName("Ada")).want(t, 201, "")
 		for name, test := range map[string]struct {
 			person   deposited

@@ -151,7 +151,7 @@ func (h *testNode) historyOf(d deposited) []sysapi.HistoryEntry {
 func TestTheHistoryListsTheFieldsThatAWriteClears(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) { cfg.Schema = cfg.Schema[:3] })
-		g, browser := h.mint(`"write":true,"fields":["display_name","email"]`), h.browserListener()
+		g, browser := h.mint(`"write":true,"provisional":true,"fields":["display_name","email"]`), h.browserListener()
 		d := deposited{ID: g.ID}
 		want := func(cleared string) {
 			t.Helper()
@@ -163,6 +163,7 @@ func TestTheHistoryListsTheFieldsThatAWriteClears(t *testing.T) {
 		want("")
 		browser.browserDeposit(g, withName("Ada")).want(t, 200, "")
 		want("email")
+		h.wantClaim("claimed", d)
 		h.callSubject("PUT", d, "", ada).want(t, 200, "")
 		want("phone")
 		h.callSubject("PATCH", d, "", withName("Grace")).want(t, 200, "")

@@ -160,7 +160,8 @@ func TestMintingRefusesBadInput(t *testing.T) {
 			mintBody(one + `,"ttl":"11m"`): "1s to 10m", mintBody(toRead(many...)): "1000 distinct", mintBody(toRead("ada")): "ids[0]",
 			mintBody(`"fields":["display_name"]`): "ids is required", mintBody(toRead(many[:2]...) + `,"write":true`): "one id",
 			mintBody(`"ids":[],"fields":["display_name"],"write":true`): "one id", mintBody(one + `,"domain":"default"`): "new person",
-			mintBody(`"write":true,"fields":["nickname"]`): "does not declare", `{` + one + `}`: "origin is",
+			mintBody(`"write":true,"provisional":true,"fields":["nickname"]`): "does not declare", `{` + one + `}`: "origin is",
+			mintBody(`"write":true,"fields":["display_name"]`): "needs provisional",
 		} {
 			if a := h.call("POST", "/v1/browser-grants", body); a.status/100 != 4 || !strings.Contains(a.body, says) {
 				t.Errorf("%.100s: got %d %s, want %q", body, a.status, a.body, says)
@@ -171,7 +172,7 @@ func TestMintingRefusesBadInput(t *testing.T) {
 		}
 		for says, call := range map[string][2]string{
 			"action delegate": {"reader", one}, "fields: email": {"delegator", `"ids":["` + newID() + `"],"fields":["display_name","email"]`},
-			"action deposit": {"delegator", `"write":true,"fields":["display_name"]`}, "action update": {"delegator", one + `,"write":true`},
+			"action deposit": {"delegator", `"write":true,"provisional":true,"fields":["display_name"]`}, "action update": {"delegator", one + `,"write":true`},
 		} {
 			if a := h.call("POST", "/v1/browser-grants", mintBody(call[1]), "Authorization", "Bearer token-"+call[0]); a.status != 403 || !strings.Contains(a.body, says) {
 				t.Errorf("got %d %s, want %q", a.status, a.body, says)
@@ -186,7 +187,7 @@ func TestABrowserWriteGrantWritesOnlyItsFieldsOfOnePerson(t *testing.T) {
 			cfg.Domains, cfg.Schema[1].Unique, cfg.Schema[1].Search = []string{"shop"}, true, directory.Exact
 		})
 		page, other := h.browserListener(), h.deposit(ada)
-		g := h.mint(`"write":true,"fields":["display_name","email"],"domain":"shop"`)
+		g := h.mint(`"write":true,"provisional":true,"fields":["display_name","email"],"domain":"shop"`)
 		me := deposited{ID: g.ID}
 		has := func(want string) {
 			t.Helper()
@@ -200,13 +201,14 @@ func TestABrowserWriteGrantWritesOnlyItsFieldsOfOnePerson(t *testing.T) {
 				t.Errorf("got %s, want %s", a.body, want)
 			}
 		}
-		page.browserDeposit(h.mint(`"write":true,"fields":["email"]`), `{"fields":{"email":null}}`).want(t, 422, "schema") // nobody without a value
+		page.browserDeposit(h.mint(`"write":true,"provisional":true,"fields":["email"]`), `{"fields":{"email":null}}`).want(t, 422, "schema") // nobody without a value
 		page.browserDeposit(g, `{"fields":{"display_name":"Zo","email":"zoe@example.org"}}`).want(t, 201, "")
 		h.callSubject("PATCH", me, "", `{"fields":{"phone":"+493012345"}}`).want(t, 200, "")
 		if a := page.browserDeposit(g, `{"fields":{"display_name":"Zoë","email":null}}`); a.status != 200 || !strings.HasSuffix(a.body, `,"deposit":true}`) {
 			t.Errorf("a repeated deposit does not say that it is one: %d %s", a.status, a.body)
 		}
 		has(`{"display_name":"Zoë","phone":"+493012345"}`)
+		h.wantClaim("claimed", me)
 		page.browserDeposit(g, `{"fields":{"phone":"+4930999"}}`).want(t, 403, "denied")
 		page.browserDeposit(g, `{"fields":{"display_name":"Zoë"},"ttl":"1s"}`).want(t, 403, "denied")
 		page.browserDeposit(browserGrant{Grant: g.Grant, ID: other.ID}, withName("Mallory")).want(t, 403, "denied")
@@ -264,7 +266,7 @@ func TestSlowBrowsersDoNotExhaustAPIMemory(t *testing.T) {
 	page, id := h.browserListener(), h.deposit(ada).ID
 	statuses := make(chan string, 1000)
 	for i := 0; i < cap(statuses) && len(statuses) == 0; i++ {
-		g := h.mint(`"write":true,"fields":["display_name"]`)
+		g := h.mint(`"write":true,"provisional":true,"fields":["display_name"]`)
 		conn := dial(t, strings.TrimPrefix(page.url, "http://"))
 		fmt.Fprintf(conn, "PATCH /v1/subjects/%s HTTP/1.1\r\nHost: h\r\nOrigin: %s\r\nAuthorization: Bearer %s\r\nContent-Type: application/json\r\nExpect: 100-continue\r\nContent-Length: 90000\r\n\r\n", g.ID, shopOrigin, g.Grant)
 		status := make([]byte, len("HTTP/1.1 100"))

@@ -153,6 +153,42 @@ func TestASignUpGrantWritesUntilTheClaim(t *testing.T) {
 	})
 }
 
+func TestNoNodeLetsASignUpGrantOverwriteAClaimedPerson(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		nodes := mustStartCluster(t, 3)
+		var browsers []*testNode
+		for _, h := range nodes {
+			browsers = append(browsers, h.browserListener())
+		}
+		for _, provisional := range []string{"true", "false"} {
+			g := nodes[0].mint(`"write":true,"provisional":` + provisional + `,"fields":["display_name"]`)
+			me := deposited{ID: g.ID}
+			submit := func(browser *testNode, method, name string, headers ...string) response {
+				return browser.callWithRetry(method, "/v1/subjects/"+g.ID, withName(name), g.headers(headers...)...)
+			}
+			submit(browsers[0], "PATCH", "Ivo", "Idempotency-Key", "first").want(t, 201, "")
+			if a := submit(browsers[1], "PATCH", "Ivo", "Idempotency-Key", "first"); a.status/100 != 2 {
+				t.Errorf("provisional %s: a retry gets %d %s", provisional, a.status, a.body)
+			}
+			nodes[1].wantClaim("claimed", me)
+			for _, browser := range browsers {
+				submit(browser, "PATCH", "Nora").want(t, 409, "conflict")
+				submit(browser, "PUT", "Nora", "Idempotency-Key", "second").want(t, 409, "conflict")
+				if a := submit(browser, "PATCH", "Nora", "Idempotency-Key", "first"); a.status/100 != 4 {
+					t.Errorf("provisional %s: other values under the first key get %d %s", provisional, a.status, a.body)
+				}
+			}
+			nodes[2].callSubject("PATCH", me, "", withName("Ivo Quell")).want(t, 200, "")
+			for i, browser := range browsers {
+				submit(browser, "PATCH", "Ivo", "Idempotency-Key", "first") // a late retry may succeed, but must write nothing
+				if got := nodes[i].callSubject("GET", me, "", "", "Cloakroom-Consistency", "linearizable").body; !strings.Contains(got, "Ivo Quell") {
+					t.Errorf("provisional %s, node %d: got %s, want the application's edit", provisional, i, got)
+				}
+			}
+		}
+	})
+}
+
 func TestAClaimLostInARestoreCanBeMadeAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})

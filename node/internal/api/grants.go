@@ -86,7 +86,7 @@ func (d *decoder) grantRequest(body []byte, g *GrantRequest, purpose *[]byte) er
 	clear(d.ids)
 	d.ids, d.names = d.ids[:0], d.names[:0]
 	d.partial.reset()
-	hasIDs := false
+	hasIDs, hasProvisional := false, false
 	err := d.Object("an object", func(name []byte) (err error) {
 		switch string(name) {
 		case "ids":
@@ -106,6 +106,7 @@ func (d *decoder) grantRequest(body []byte, g *GrantRequest, purpose *[]byte) er
 		case "partial_budget":
 			g.PartialBudget, err = d.boolean()
 		case "provisional":
+			hasProvisional = true
 			g.Provisional, err = d.provisional()
 		case "ttl":
 			g.TTL, err = d.grantTTL()
@@ -122,7 +123,7 @@ func (d *decoder) grantRequest(body []byte, g *GrantRequest, purpose *[]byte) er
 	}
 	g.Asked = len(d.ids)
 	g.IDs, g.Fields = d.distinct(), d.names
-	return g.check(hasIDs)
+	return g.check(hasIDs, hasProvisional)
 }
 
 func (d *decoder) grantTTL() (time.Duration, error) {
@@ -137,7 +138,7 @@ func (d *decoder) grantTTL() (time.Duration, error) {
 	return ttl, nil
 }
 
-func (g *GrantRequest) check(hasIDs bool) error {
+func (g *GrantRequest) check(hasIDs, hasProvisional bool) error {
 	switch {
 	case len(g.Fields) == 0:
 		return problem.Malformed("fields is required and names at least one field")
@@ -155,6 +156,8 @@ func (g *GrantRequest) check(hasIDs bool) error {
 		return problem.Malformed("only a grant for a new person can be provisional")
 	case g.Domain != nil && (!g.Write || hasIDs):
 		return problem.Malformed("only a grant for a new person has a domain")
+	case g.Write && !hasIDs && !hasProvisional:
+		return problem.Malformed(`a grant for a new person needs provisional: send "provisional":true and claim the person after your commit, or false to keep them at once`)
 	}
 	return nil
 }

@@ -83,7 +83,7 @@ func goodCalls() []goodCall {
 		{"POST", "/v1/resolve", withPartial(pageOf(quotedID, "null", "17", `"guest"`)), nil, 200},
 		{"POST", "/v1/resolve", withPartial(pageOf()), nil, 200},
 		{"POST", "/v1/browser-grants", `{"ids":["` + testID + `"],"fields":["name"],"origin":"https://shop.example","ttl":"1m"}`, nil, 200},
-		{"POST", "/v1/browser-grants", `{"fields":["name"],"origin":"https://shop.example","write":true}`, nil, 200},
+		{"POST", "/v1/browser-grants", `{"fields":["name"],"origin":"https://shop.example","write":true,"provisional":true}`, nil, 200},
 		{"POST", "/v1/search", `{"field":"name","equals":"Ada"}`, nil, 200},
 		{"POST", "/v1/search", `{"field":"name","contains":"ad","limit":1000,"fields":["name"],"cursor":"abc","domain":"shop","purpose":"support"}`, nil, 200},
 		{"POST", "/v1/arrange", `{"ids":["` + testID + `"],"field":"name","contains":"a","order":"descending","purpose":"support"}`, nil, 200},

@@ -3,6 +3,7 @@ package subjects
 import (
 	"bytes"
 	"context"
+	"errors"
 	"time"
 
 	"cloakroom"
@@ -22,6 +23,7 @@ const (
 var (
 	errNoGrant      = cloakroom.Because(cloakroom.ErrUnauthenticated, "this listener takes only browser grants of this cluster")
 	errGrantExpired = cloakroom.Because(cloakroom.ErrUnauthenticated, "the browser grant has expired, or the token that minted it has ended")
+	errGrantUsed    = cloakroom.Because(cloakroom.ErrConflict, "the browser grant has created its person, who is not provisional: mint a grant with their id to change them")
 )
 
 func notGranted(what string) error {
@@ -116,7 +118,22 @@ func (s *Service) WriteGranted(ctx context.Context, req *api.Request, id cloakro
 		return done, cloakroom.ErrDirectoryStale
 	}
 	d.Domain, d.Provisional = []byte(c.Rules.View.Domains[g.Number].Name), time.Duration(g.Provisional)*time.Second
-	return s.Put(ctx, req, id, d)
+	if d.Provisional == 0 {
+		return s.createOnce(ctx, req, g, id, d)
+	}
+	return s.Put(ctx, req, id, d) // the shard refuses it after the claim
+}
+
+// createOnce stores the person of a grant that is not provisional. Such a person counts as claimed from the start, so the grant
+// never replaces them. The grant's nonce is the idempotency key, so a browser that has lost the answer can repeat its request.
+func (s *Service) createOnce(ctx context.Context, req *api.Request, g *access.BrowserGrant, id cloakroom.Pseudonym, d *api.Deposit) (api.Deposited, error) {
+	req.IfAbsent = true
+	req.IdempotencyKey = g.Nonce[:]
+	done, err := s.Put(ctx, req, id, d)
+	if errors.Is(err, cloakroom.ErrVersion) || errors.Is(err, cloakroom.ErrIdempotency) {
+		return done, errGrantUsed
+	}
+	return done, err
 }
 
 // applyGrant gives a request the purpose and the actor of its grant. It refuses a field outside

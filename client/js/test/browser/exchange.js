@@ -31,7 +31,7 @@ async function inChromium() {
     return page.goto(origin);
   };
   if (verb === "seal") {
-    const { grant, id } = await client.mintDeposit(["diagnosis"], { origin });
+    const { grant, id } = await client.mintDeposit(["diagnosis"], { origin, provisional: false });
     await open(`<cloak-form cloak-grant="${grant}" pseudonym="${id}"><form method="post" action="/done">
       <input cloak-field="diagnosis" cloak-sealed><button>Save</button></form></cloak-form>`);
     await page.fill("input", args[0]);

@@ -32,8 +32,11 @@ export async function startShop(options) {
     page.removeAllListeners("request").on("request", (request) => {
       if (request.url().includes("/v1/")) sent.push({ url: request.url(), ...request.postDataJSON() });
     });
-    const mint = (ids, more) =>
-      cluster.call("POST", "browser-grants", { ids, fields: ["display_name"], origin: app.origin, ...more });
+    const mint = (ids, more) => {
+      const signUp = !ids && { provisional: true };
+      const request = { ids, fields: ["display_name"], origin: app.origin, ...signUp, ...more };
+      return cluster.call("POST", "browser-grants", request);
+    };
     return {
       app,
       page,
