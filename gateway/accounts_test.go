@@ -109,5 +109,5 @@ func importingKnownPeople(g *gatewayRig) {
 	g.contains("another domain", g.as("mover", command+" --out wiki.csv --domain wiki"), "3 linked")
 	g.contains("a second run", g.as("mover", command+" --out wiki.csv --domain wiki"), "3 skipped")
 	g.as("officer", "erase "+ada.id.String())
-	g.equal("who is left", strings.Count(g.as("officer", "export wiki.csv --field display_name --format ndjson"), "display_name"), 2)
+	g.equal("who is left", strings.Count(g.as("officer", "export wiki.csv --field display_name --purpose display --format ndjson"), "display_name"), 2)
 }

@@ -221,6 +221,9 @@ func (c *stoppedShard) enter(spare *Node, line, earlier string) (printed string)
 		"CLOAKROOM_TOKEN_FILE="+c.token("operator"))
 	stdout, stderr, code := run(cmd)
 	c.t.Logf("$ %s\n%s%s", line, stdout, stderr)
+	if code == 1 && strings.Contains(stderr, "the export is written") {
+		return stdout + stderr // the manual expects that, because the map lists an erased person
+	}
 	c.must([]string{line}, stdout, stderr, code)
 	return stdout + stderr
 }

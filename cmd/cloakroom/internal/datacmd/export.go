@@ -49,6 +49,9 @@ Each row has your key from the map, the pseudonym and the fields. People who are
 erased, restricted or unknown are left out and counted. You need the action resolve,
 and the audit log records every request.
 
+Without --purpose, an objection to any purpose leaves a person out. Such an export is
+still written, but the exit code is 1 if anybody is missing from it.
+
 With --left-join, the output has every row and column of the input, and then the
 fields. They are empty for the people who would be left out.
 
@@ -179,7 +182,16 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	default:
 		fmt.Fprintf(env.Err, "%d exported, %d missing (erased, expired, objected, restricted or unknown)\n", summary.Exported, summary.Missing)
 	}
-	return errors.Join(err, closed.err())
+	return errors.Join(err, closed.err(), f.checkLeftOut(summary.Missing))
+}
+
+// checkLeftOut fails if an export without a purpose has left people out. Any objection hides a person from such an export, and
+// a node does not tell those people from the erased ones.
+func (f *exportFlags) checkLeftOut(missing int) error {
+	if missing == 0 || f.query.Purpose != "" {
+		return nil
+	}
+	return fmt.Errorf("the export is written, but lacks %d of the people, who may only have objected to another purpose: give --purpose", missing)
 }
 
 // exportSummary is what export --json prints.
