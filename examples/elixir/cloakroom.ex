@@ -73,10 +73,11 @@ defmodule Shop.Cloakroom do
   def schedule_erasure(id), do: if(uuid?(id), do: post("/v1/subjects/#{id}/erasure", ""), else: error("malformed-id"))
 
   defp resolve(ids) do
-    {:ok, body} = encode(%{ids: ids, fields: ["display_name"], purpose: "display", partial: true})
+    {:ok, body} = encode(%{ids: ids, fields: ["display_name"], purpose: "display", partial: true, partial_budget: true})
 
     case post("/v1/resolve", body, [], 1) do
-      {:ok, %{"subjects" => people}} ->
+      {:ok, %{"subjects" => people} = answer} ->
+        if answer["over_budget"] not in [nil, []], do: Logger.warning("Cloakroom: showing labels: budget")
         people
 
       {_, failure} ->

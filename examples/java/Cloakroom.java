@@ -64,8 +64,12 @@ public final class Cloakroom {
         try {
             for (int from = 0; from < valid.size(); from += 1000) {
                 List<String> chunk = valid.subList(from, Math.min(from + 1000, valid.size()));
-                String body = encode(Map.of("ids", chunk, "fields", List.of("display_name"), "partial", true));
-                JsonNode people = call("POST", "/v1/resolve", body, headers, deadline, 1).json().path("subjects");
+                String body = encode(Map.of("ids", chunk, "fields", List.of("display_name"), "partial", true, "partial_budget", true));
+                JsonNode answer = call("POST", "/v1/resolve", body, headers, deadline, 1).json();
+                if (!answer.path("over_budget").isEmpty()) {
+                    LOG.log(System.Logger.Level.WARNING, "Cloakroom: showing labels: budget");
+                }
+                JsonNode people = answer.path("subjects");
                 chunk.forEach(id -> names.put(id, people.path(id).path("display_name").asText(names.get(id))));
             }
         } catch (Failure failure) {

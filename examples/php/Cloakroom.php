@@ -36,9 +36,12 @@ final class Cloakroom
         $people = [];
         try {
             foreach (array_chunk(array_unique(preg_grep(self::PSEUDONYM, $ids)), 1000) as $chunk) {
-                $body = self::encode(['ids' => $chunk, 'fields' => ['display_name'], 'partial' => true]);
+                $body = self::encode(['ids' => $chunk, 'fields' => ['display_name'], 'partial' => true, 'partial_budget' => true]);
                 [$answer] = $this->call('POST', '/v1/resolve', $body, $headers, $deadline, attempts: 1);
                 $people += $answer['subjects'];
+                if (!empty($answer['over_budget'])) {
+                    error_log('Cloakroom: showing labels: budget');
+                }
             }
         } catch (CloakroomError $error) {
             error_log("Cloakroom: showing labels: $error->type");

@@ -106,9 +106,10 @@ class Cloakroom
     deadline = now + PAGE_SECONDS
     headers = { 'Cloakroom-Page' => 'true', 'Cloakroom-Index' => index.to_s }.reject { |_, value| value.empty? }
     ids.each_slice(1000) do |chunk|
-      body = encode(ids: chunk, fields: ['display_name'], partial: true)
+      body = encode(ids: chunk, fields: ['display_name'], partial: true, partial_budget: true)
       answer, = call('POST', '/v1/resolve', body, headers, deadline:, attempts: 1)
       people.update(answer['subjects'])
+      @logger.warn('Cloakroom: showing labels: budget') if answer['over_budget']&.any?
     end
     people
   rescue Error => e
