@@ -14,6 +14,17 @@ import (
 // DefaultProvisional is the usual value of [Subject.Provisional].
 const DefaultProvisional = 7 * 24 * time.Hour
 
+// NotProvisional is the value of [MintOptions.Provisional] for a person who is kept without a claim.
+const NotProvisional time.Duration = -1
+
+// wireProvisional returns the member "provisional" of a request, or nil to omit it.
+func wireProvisional(wait time.Duration) any {
+	if wait == NotProvisional {
+		return false
+	}
+	return wireTTL(wait, nil, nil)
+}
+
 // Claimed is the answer of [Client.ClaimAll]. Each distinct id is in exactly one list.
 type Claimed struct {
 	Claimed     []cloakroom.Pseudonym

@@ -53,7 +53,8 @@ type Config struct {
 	// A server uses [WithActor].
 	Actor string
 	// PartialBudget makes a resolve that exceeds the budget return the people who
-	// fit, and list the others in OverBudget. Otherwise the resolve fails as a whole.
+	// fit, and list the others in OverBudget. Otherwise [Client.Resolve] fails as a whole,
+	// and [Client.Names] and [Client.ResolveText] return an error beside the people who fit.
 	PartialBudget bool
 	// Purpose says why the client calls. A grant that lists purposes needs one for
 	// writes and erasures too. [Query.Purpose] overrides it for one read.

@@ -21,8 +21,10 @@ type MintOptions struct {
 	TTL     time.Duration // 0: two minutes; at most ten
 	Purpose string        // "": [Config.Purpose]
 
-	// These are as in [Subject], and only for [Client.MintDeposit]. Claiming the person also invalidates the grant.
-	Domain      string
+	// Domain is as in [Subject], and only for [Client.MintDeposit].
+	Domain string
+	// Provisional is only for [Client.MintDeposit], which needs it. With a time such as [DefaultProvisional], the person expires
+	// unless you claim them, and the claim ends the grant. With [NotProvisional], the first write keeps the person and ends the grant.
 	Provisional time.Duration
 
 	// These are as in [Query], and only for [Client.MintRead].
@@ -56,6 +58,7 @@ func (BrowserGrant) LogValue() slog.Value { return slog.StringValue("[browser gr
 // that your server has chosen. They may be as a database returns them: in either letter case,
 // repeated, empty, or not pseudonyms at all. For more than [cloakroom.MaxResolveIDs] different
 // people it returns [cloakroom.ErrTooLarge]. The token needs the actions "delegate" and "resolve".
+// Over the budget, the page shows the people who count or fit.
 //
 // The grant is empty if ids holds no pseudonym, or if there is an error. A page can still render
 // an empty grant, and then shows its fallbacks.
@@ -84,6 +87,10 @@ func (c *Client) MintRead(ctx context.Context, ids []string, o MintOptions) (Bro
 // session: the person exists only after the browser has written. The token needs the actions
 // "delegate" and "deposit".
 func (c *Client) MintDeposit(ctx context.Context, o MintOptions) (BrowserGrant, error) {
+	if o.Provisional == 0 {
+		return BrowserGrant{}, fmt.Errorf("%s: set Provisional to DefaultProvisional and claim the person after your commit, or to NotProvisional: %w",
+			mintVerb, cloakroom.ErrMalformed)
+	}
 	return c.mint(ctx, nil, true, o)
 }
 
@@ -119,7 +126,7 @@ func (c *Client) mint(ctx context.Context, people []cloakroom.Pseudonym, write b
 	ids := texts(people)
 	body, err := encode(mintRequest{
 		IDs: ids, Fields: o.Fields, Origin: o.Origin, Form: o.Form, TTL: wireTTL(o.TTL, nil, nil), Purpose: q.Purpose,
-		Domain: o.Domain, Provisional: wireTTL(o.Provisional, nil, nil), Write: write, PartialBudget: c.cfg.PartialBudget && !write,
+		Domain: o.Domain, Provisional: wireProvisional(o.Provisional), Write: write, PartialBudget: !write,
 	})
 	if err != nil {
 		return BrowserGrant{}, fmt.Errorf("%s: %w", mintVerb, err)

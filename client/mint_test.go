@@ -28,7 +28,7 @@ func TestMintReadTakesIDsAsADatabaseGivesThem(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	request := fmt.Sprintf(`/v1/browser-grants|care||i1|{"ids":[%q,%q],"fields":["display_name"],"origin":%q,"ttl":"5m0s","purpose":"care"}`, adaID, boID, shop)
+	request := fmt.Sprintf(`/v1/browser-grants|care||i1|{"ids":[%q,%q],"fields":["display_name"],"origin":%q,"ttl":"5m0s","purpose":"care","partial_budget":true}`, adaID, boID, shop)
 	if got := sent(); !slices.Equal(got, []string{request}) {
 		t.Errorf("sent %q, want %q", got, request)
 	}
@@ -75,7 +75,10 @@ func TestMintReadGivesAnEmptyGrantIfItMintsNothing(t *testing.T) {
 func TestMintForAWriteNamesOnePersonOrNone(t *testing.T) {
 	c, sent := scripted(t, minted+`,"id":"BO"}`, minted+`,"id":"ADA"}`)
 	o := client.MintOptions{Origin: shop, Fields: []string{"email"}}
-	created, err1 := c.MintDeposit(t.Context(), o)
+	if _, err := c.MintDeposit(t.Context(), o); !errors.Is(err, cloakroom.ErrMalformed) || !strings.Contains(err.Error(), "NotProvisional") {
+		t.Errorf("without a choice: got %v, want a refusal that names it", err)
+	}
+	created, err1 := c.MintDeposit(t.Context(), client.MintOptions{Origin: shop, Fields: o.Fields, Provisional: client.NotProvisional})
 	updated, err2 := c.MintUpdate(t.Context(), strings.ToUpper(adaID), o)
 	if err := errors.Join(err1, err2); err != nil || created.ID != boID || updated.ID != adaID {
 		t.Fatalf("got %s, %s, %v", created.ID, updated.ID, err)
@@ -83,17 +86,17 @@ func TestMintForAWriteNamesOnePersonOrNone(t *testing.T) {
 	if _, err := c.MintUpdate(t.Context(), "", o); !errors.Is(err, cloakroom.ErrMalformedID) {
 		t.Errorf("an update of nobody: got %v, want ErrMalformedID", err)
 	}
-	rest := `"fields":["email"],"origin":"` + shop + `","purpose":"care","write":true}`
-	want := []string{"/v1/browser-grants|care|||{" + rest, `/v1/browser-grants|care|||{"ids":["` + adaID + `"],` + rest}
+	rest := `"fields":["email"],"origin":"` + shop + `","purpose":"care",`
+	want := []string{"/v1/browser-grants|care|||{" + rest + `"provisional":false,"write":true}`, `/v1/browser-grants|care|||{"ids":["` + adaID + `"],` + rest + `"write":true}`}
 	if got := sent(); !slices.Equal(got, want) {
 		t.Errorf("sent %q, want %q", got, want)
 	}
 }
 
-func TestMintIsRepeatedAndCarriesTheActorTheBudgetOptionAndOwnWrites(t *testing.T) {
+func TestMintIsRepeatedAndCarriesTheActorAndOwnWrites(t *testing.T) {
 	s, _, _ := start(t)
 	token, _ := client.NewToken([]byte("test-token"))
-	c, err := client.New(client.Config{Addr: s.URL, Token: token, PartialBudget: true})
+	c, err := client.New(client.Config{Addr: s.URL, Token: token})
 	if err != nil {
 		t.Fatal(err)
 	}

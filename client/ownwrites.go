@@ -84,7 +84,7 @@ func (c *Client) seeOwnWrites(ctx context.Context, call *call) (*reply, error) {
 		return c.dispatch(ctx, call)
 	}
 	index, ok := c.writes.needed(call)
-	if !ok || call.headerValue(consistencyHeader) != "" {
+	if !ok || call.headerValue(consistencyHeader) == "linearizable" {
 		return c.dispatch(ctx, call)
 	}
 	if after := call.headerValue(indexHeader); index != "" && (after == "" || after == index) {
@@ -106,9 +106,10 @@ func (c *call) headerValue(name string) string {
 	return ""
 }
 
-// with returns a copy of the call with one more header.
+// with returns a copy of the call in which the header has this value.
 func (c *call) with(name, value string) *call {
 	copied := *c
-	copied.header = append(slices.Clip(c.header), [2]string{name, value})
+	others := slices.DeleteFunc(slices.Clone(c.header), func(h [2]string) bool { return h[0] == name })
+	copied.header = append(others, [2]string{name, value})
 	return &copied
 }

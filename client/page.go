@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"net/http"
 	"strings"
 	"time"
 
@@ -17,7 +18,7 @@ type Page struct {
 	Missing     []string          // no such subject, or not for this caller
 	Unavailable []string          // no answer: ask again
 	Invalid     []InvalidID       // not pseudonyms
-	OverBudget  []string          // not read, because the budget is used up; only with [Config.PartialBudget]
+	OverBudget  []string          // not read, because the budget is used up
 	RetryAfter  time.Duration     // the wait until the ids in OverBudget fit the budget; 0 if that many never fit
 	Withheld    []string          // field names, as in [Resolved]
 }
@@ -33,11 +34,13 @@ type InvalidID struct {
 // sent, and do not affect the others.
 //
 // The page is never nil. With an error it holds what the cache and earlier
-// requests supplied, and lists the other ids as Unavailable. Like [Client.Names], it does not wait for nodes that are known to hang.
+// requests supplied, and lists the other ids as Unavailable. Over the budget it holds the people who count or fit, and
+// lists the others as OverBudget. That is an error too, unless [Config.PartialBudget] is set.
+// Like [Client.Names], it does not wait for nodes that are known to hang.
 func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page, error) {
 	page := &Page{Subjects: make(map[string]Fields, len(ids))}
 	parsed, result := parseIDs(ids), &Resolved{}
-	people, err := c.resolve(fallback.With(ctx), parsed.distinct, &q, result)
+	people, err := c.resolvePage(ctx, parsed.distinct, &q, result)
 	page.Invalid = parsed.invalid
 	page.RetryAfter, page.Withheld = result.RetryAfter, result.Withheld
 	listOf, listed := map[cloakroom.Pseudonym]*[]string{}, map[string]bool{}
@@ -76,7 +79,7 @@ func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page,
 func (c *Client) Names(ctx context.Context, ids []string, field, noun string, q Query) ([]string, error) {
 	q.Fields = []string{field}
 	parsed, names := parseIDs(ids), make([]string, len(ids))
-	people, err := c.resolve(fallback.With(ctx), parsed.distinct, &q, &Resolved{})
+	people, err := c.resolvePage(ctx, parsed.distinct, &q, &Resolved{})
 	for i, at := range parsed.positions {
 		var v Value
 		if at >= 0 {
@@ -85,6 +88,17 @@ func (c *Client) Names(ctx context.Context, ids []string, field, noun string, q 
 		names[i] = nameOrLabel(v, noun, ids[i])
 	}
 	return names, err
+}
+
+// resolvePage is [Client.resolve] for a caller that shows labels. A used-up budget costs it only the people who do not count yet.
+func (c *Client) resolvePage(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) ([]fieldList, error) {
+	people, err := c.resolve(fallback.With(ctx), ids, q, true, result)
+	if err != nil || len(result.OverBudget) == 0 || c.cfg.PartialBudget {
+		return people, err
+	}
+	return people, &Problem{
+		Type: "/problems/budget", Status: http.StatusTooManyRequests, Detail: "some people are over the budget", RetryAfter: result.RetryAfter,
+	}
 }
 
 // parsedIDs are the pseudonyms in a list of texts.

@@ -36,7 +36,7 @@ type Resolved struct {
 func (c *Client) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q Query) (*Resolved, error) {
 	ids = distinct(ids)
 	result := &Resolved{Subjects: make(map[cloakroom.Pseudonym]Fields, len(ids))}
-	people, err := c.resolve(ctx, ids, &q, result)
+	people, err := c.resolve(ctx, ids, &q, c.cfg.PartialBudget, result)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (c *Client) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q Query
 
 // resolve returns the fields of each id; ids must be distinct. An id that is missing, unavailable or over budget gets nil, and is
 // added to that list of result. It leaves result.Subjects to the caller. Even with an error, it returns the people found so far.
-func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) ([]fieldList, error) {
+func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, partialBudget bool, result *Resolved) ([]fieldList, error) {
 	people := make([]fieldList, len(ids))
 	defer c.openLists(ids, people, q.SealContext) // decrypts sealed values last, so the cache holds only their ciphertext
 	actor, err := c.actor(ctx)
@@ -68,7 +68,7 @@ func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Quer
 	at := 0 // position in ids; wanted is a subsequence of ids, so the search only moves forward
 	for part := range slices.Chunk(wanted, cloakroom.MaxResolveIDs) {
 		begun := time.Now() // taken before the request, so the cached answer is no older than this
-		switch found, withheld, err := c.resolvePart(ctx, part, q, result); {
+		switch found, withheld, err := c.resolvePart(ctx, part, q, partialBudget, result); {
 		case err == nil:
 			result.Withheld = addWithheld(result.Withheld, withheld)
 			if cache != nil {
@@ -130,9 +130,9 @@ func (r *resolveRequest) encode() []byte {
 }
 
 // resolvePart requests at most MaxResolveIDs ids, and reads the answer with [Resolved.add].
-func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) (people []fieldList, withheld string, err error) {
+func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, partialBudget bool, result *Resolved) (people []fieldList, withheld string, err error) {
 	const verb = "resolve"
-	request := &resolveRequest{ids, q.Fields, q.Form, cmp.Or(q.Purpose, c.cfg.Purpose), true, c.cfg.PartialBudget}
+	request := &resolveRequest{ids, q.Fields, q.Form, cmp.Or(q.Purpose, c.cfg.Purpose), true, partialBudget}
 	headers := c.readHeaders(q)
 	headers[0] = [2]string{"Prefer", "ordered"} // in place of the purpose, which is in the body
 	answer, err := c.do(ctx, &call{

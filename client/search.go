@@ -166,8 +166,10 @@ func (c *Client) SearchPages(ctx context.Context, s Search) iter.Seq2[*Hits, err
 	}
 }
 
+var errNoPurpose = fmt.Errorf(`a look-up by address needs a purpose: set Config.Purpose or Search.Purpose, such as "login": %w`, cloakroom.ErrMalformed)
+
 // FindByEmail returns the person whose field "email" holds this address. It sees every
-// acknowledged write, so a login right after a sign-up works. See [Client.FindOne].
+// acknowledged write, so a login right after a sign-up works. It needs [Config.Purpose]. See [Client.FindOne].
 func (c *Client) FindByEmail(ctx context.Context, address string) (id cloakroom.Pseudonym, found bool, err error) {
 	return c.FindOne(ctx, Search{Field: "email", Equals: address, Level: cloakroom.Linearizable})
 }
@@ -175,7 +177,12 @@ func (c *Client) FindByEmail(ctx context.Context, address string) (id cloakroom.
 // FindOne returns the one person who matches, or false if nobody does. It returns
 // [ErrAmbiguous] if it finds several, and [ErrIncomplete] if it finds nobody but could
 // not look everywhere. A blank query finds nobody. It ignores s.Limit, s.Cursor, s.Fields and the sort order.
+//
+// A look-up in the field "email" needs a purpose, because without one it would miss everybody who has objected to anything.
 func (c *Client) FindOne(ctx context.Context, s Search) (id cloakroom.Pseudonym, found bool, err error) {
+	if s.Field == "email" && s.Purpose == "" && c.cfg.Purpose == "" {
+		return id, false, errNoPurpose
+	}
 	if strings.TrimSpace(s.Equals) == "" && strings.TrimSpace(s.Contains) == "" {
 		return id, false, nil
 	}

@@ -74,11 +74,19 @@ func TestSearchPagesFollowsTheCursorAndReportsAGap(t *testing.T) {
 }
 
 func TestABlankAddressFindsNobody(t *testing.T) {
-	s, c, _ := start(t)
+	c, sent := scripted(t)
 	for _, address := range []string{"", " \t"} {
-		if _, found, err := c.FindByEmail(t.Context(), address); found || err != nil || len(s.Requests()) > 0 {
-			t.Errorf("%q: got %v, %v after %d requests", address, found, err, len(s.Requests()))
+		if _, found, err := c.FindByEmail(t.Context(), address); found || err != nil || len(sent()) > 0 {
+			t.Errorf("%q: got %v, %v after %d requests", address, found, err, len(sent()))
 		}
+	}
+}
+
+func TestALookUpByAddressNeedsAPurpose(t *testing.T) {
+	s, c, _ := start(t)
+	_, _, err := c.FindByEmail(t.Context(), "ada@example.org")
+	if !errors.Is(err, cloakroom.ErrMalformed) || !strings.Contains(err.Error(), "Config.Purpose") || len(s.Requests()) > 0 {
+		t.Errorf("got %v after %d requests, want a refusal that names the setting", err, len(s.Requests()))
 	}
 }
 

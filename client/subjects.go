@@ -75,7 +75,11 @@ type Query struct {
 	Form    string                // "plain", "masked", or "" for the fullest that is granted; only for Resolve
 	Purpose string                // "": [Config.Purpose]
 	After   string                // the Index of another client's write that the answer must include
-	Level   cloakroom.Consistency // how fresh the answer must be; zero is [cloakroom.Lease]
+	Level   cloakroom.Consistency // how fresh the answer must be; zero is [cloakroom.Lease], except in [Client.Get]
+
+	// AllowStale lets [Client.Get] read at [cloakroom.Lease], which needs no answer from the leader. It can then miss another
+	// client's write of the last three seconds. It has no effect beside a stricter Level.
+	AllowStale bool
 
 	// SealContext returns the [Subject.SealContext] of a person. nil and "" mean the pseudonym.
 	SealContext func(cloakroom.Pseudonym) string
@@ -86,6 +90,8 @@ func (c *Client) readHeaders(q *Query) [][2]string {
 	level := ""
 	if q.Level != cloakroom.Lease {
 		level = "linearizable"
+	} else if q.AllowStale {
+		level = "lease"
 	}
 	known := q.Level == cloakroom.Lease || q.Level == cloakroom.Linearizable
 	if !known && !c.warnedOfLevel.Swap(true) {
@@ -117,7 +123,7 @@ type wireSubject struct {
 }
 
 func (s *Subject) wire() wireSubject {
-	w := wireSubject{Domain: s.Domain, Fields: s.Fields, Provisional: wireTTL(s.Provisional, nil, nil)}
+	w := wireSubject{Domain: s.Domain, Fields: s.Fields, Provisional: wireProvisional(s.Provisional)}
 	if s.ID != (cloakroom.Pseudonym{}) {
 		w.ID = s.ID.String()
 	}
@@ -315,6 +321,7 @@ func (c *Client) recordWrite(d Deposited) {
 
 // Get reads one subject, in the fullest form that the grant allows. Use [Client.Resolve] for
 // another form.
+// It is linearizable, unless q has AllowStale.
 func (c *Client) Get(ctx context.Context, id cloakroom.Pseudonym, q Query) (Found, error) {
 	const verb = "get subject"
 	if q.Form != "" {

@@ -21,7 +21,7 @@ type Storable<T> = T extends Json | Date | undefined
 /** The fields of a write. Their type may be an interface. An undefined value counts as not given. */
 export type FieldsToWrite<F> = NewFields | (F & object & Storable<F>);
 
-/** All times are in milliseconds. An unknown option, here or in a call, causes one process warning. `search` throws. */
+/** All times are in milliseconds. An unknown option, here or in a call, is a TypeError. */
 export interface Options {
   /**
    * A URL whose name has an address for each node, or URLs of the nodes or of a proxy, as a list or separated by commas.
@@ -50,7 +50,10 @@ export interface Options {
   noun?: string;
   /** Keeps resolved values in this process. The grant needs the action `events`. Default: off. */
   cache?: boolean | CacheOptions;
-  /** Over the budget, a resolve still returns the people who count or fit, and lists the others. Default: false. */
+  /**
+   * Over the budget, a resolve still returns the people who count or fit, and lists the others.
+   * Default: true for `name`, `names` and `mintRead`, and false for `resolve`.
+   */
   partialBudget?: boolean;
   /**
    * The fields that hold a day. Reads return a Date at midnight in UTC for them. Writes take a Date at midnight, in UTC
@@ -96,7 +99,7 @@ export interface ReadOptions {
   purpose?: string;
   /** The `index` of a write by another client that this read must see. Bypasses the cache. */
   after?: string;
-  /** Sees every acknowledged write. Bypasses the cache. */
+  /** Sees every acknowledged write. Bypasses the cache. Default: true for `get`, and false for most other reads. */
   linearizable?: boolean;
 }
 
@@ -400,6 +403,7 @@ export class Cloakroom {
   /**
    * Returns the id of the person with this address, or undefined. Rejects with "ambiguous" if it finds several,
    * and with "incomplete" if it finds nobody but could not look everywhere. An empty address finds nobody.
+   * It needs a purpose, here or in the client's options, because without one any objection would hide a person.
    */
   findByEmail(address: string | null | undefined, options?: FindOptions): Promise<string | undefined>;
   /** Filters and sorts up to 5,000 ids by a field. Every id counts against the budget. Never cached. */
@@ -460,8 +464,14 @@ export class Cloakroom {
    * the error. More than 1,000 different people are a RangeError. The token needs the action `delegate`.
    */
   mintRead(ids: Iterable<unknown>, options: MintReadOptions): Promise<BrowserGrant>;
-  /** Lets a browser store these fields of one new person. Keep the `id` in the session: the person does not exist yet. */
-  mintDeposit(fields: readonly string[], options: MintOptions & NewPerson): Promise<BrowserGrant>;
+  /**
+   * Lets a browser store these fields of one new person. Keep the `id` in the session: the person does not exist yet.
+   * The claim of a provisional person ends the grant. With `provisional: false`, the first write does.
+   */
+  mintDeposit(
+    fields: readonly string[],
+    options: MintOptions & NewPerson & { provisional: boolean | string },
+  ): Promise<BrowserGrant>;
   /** Lets a browser replace or erase these fields of this person. */
   mintUpdate(id: string, fields: readonly string[], options: MintOptions): Promise<BrowserGrant>;
   /** Returns undefined without a cache. */

@@ -47,7 +47,7 @@ func TestDevServesTheOperatorAPIAfterANodeIsKilledAndRestarted(t *testing.T) {
 	ada, err := api.Deposit(ctx, client.Subject{Fields: client.Fields{"email": client.Text("ada@example.org")}})
 	must(t, err)
 	upuser.Until(t, "the search finds her", func() bool {
-		_, found, _ := api.FindByEmail(ctx, "ada@example.org")
+		_, found, _ := api.FindOne(ctx, client.Search{Field: "email", Equals: "ada@example.org", Purpose: "contact"})
 		return found
 	})
 	wantReaders := func(gaps int) {

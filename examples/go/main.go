@@ -22,7 +22,7 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	people, err := client.New(client.Config{Addr: os.Getenv("CLOAKROOM_ADDR"), Token: token, Purpose: "display", PartialBudget: true})
+	people, err := client.New(client.Config{Addr: os.Getenv("CLOAKROOM_ADDR"), Token: token, Purpose: "display"})
 	if err != nil {
 		return err
 	}

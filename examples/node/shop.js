@@ -9,7 +9,7 @@ export const FIELDS = ["display_name", "email"];
 export const REQUIRED = ["display_name", "email", "password"];
 
 /** A read with these options fails instead of giving masked, old or no values. */
-const EXACT = /** @type {const} */ ({ form: "plain", linearizable: true, partialBudget: false });
+const EXACT = /** @type {const} */ ({ form: "plain", linearizable: true });
 
 /**
  * An empty input erases an optional field, and the node refuses it for a required one.

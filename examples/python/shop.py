@@ -17,7 +17,7 @@ REQUIRED = ["display_name", "email", "password"]
 INSERT = """INSERT INTO users (pseudonym, password_hash) VALUES (?, ?)
     ON CONFLICT (pseudonym) DO UPDATE SET id = id RETURNING *"""
 
-cloakroom = Cloakroom(environ["CLOAKROOM_ADDR"], environ["CLOAKROOM_TOKEN"], purpose="display", partial_budget=True)
+cloakroom = Cloakroom(environ["CLOAKROOM_ADDR"], environ["CLOAKROOM_TOKEN"], purpose="display")
 
 
 def fields_of(form: Form, names: list[str] = FIELDS) -> Fields:
@@ -81,7 +81,7 @@ def profile(user: Row) -> Form | None:
     # The version is read first, so that it is never newer than the values. An old one would make the next edit fail.
     person = cloakroom.get(id, linearizable=True)
     # With these options, the read fails instead of giving masked, old or no values.
-    read = cloakroom.resolve([id], FIELDS, form="plain", linearizable=True, partial_budget=False)
+    read = cloakroom.resolve([id], FIELDS, form="plain", linearizable=True)
     if not person or id not in read.subjects:
         return None
     empty = {name: "" for name in FIELDS if name not in read.withheld and "*" not in read.withheld}

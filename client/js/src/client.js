@@ -39,6 +39,7 @@ class Cloakroom {
 
   /** @type {typeof api.Cloakroom.shared} */
   static shared(name, options) {
+    checkOptions("Cloakroom", options); // also if the client exists
     const holder = /** @type {{ [CLIENTS]?: Map<string, { client: Cloakroom, closing: { fired: boolean } }> }} */ (
       globalThis
     );
@@ -65,10 +66,10 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["names"]} */
   async names(ids, options) {
-    options = checkOptions("names", options);
+    checkOptions("names", options);
     const { field = "display_name", noun = this.#shared.defaults.noun } = options ?? {};
     const asked = list(ids);
-    const query = this.#query([field], options);
+    const query = this.#query([field], options, true);
     const { cache, resolver, sealer, token } = this.#shared;
     const plain = !sealer?.has(field) && typeof query.context !== "string";
     const usable = cache && (!token.varies || cache.serves(token.recent));
@@ -90,7 +91,7 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["resolve"]} */
   async resolve(ids, fields, options) {
-    options = checkOptions("resolve", options);
+    checkOptions("resolve", options);
     const query = { ...this.#query(list(fields), options), withheld: new Set() };
     const { result, error } = await this.#open(await this.#shared.resolver.read([...new Set(list(ids))], query), query);
     const answered = result.subjects.size + result.missing.length + (result.overBudget?.length ?? 0);
@@ -102,8 +103,9 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["get"]} */
   async get(id, options) {
-    options = checkOptions("get", options);
+    checkOptions("get", options);
     const headers = readHeaders(this.#withPurpose(options));
+    if (options?.linearizable === false) headers["Cloakroom-Consistency"] = "lease";
     const person = await this.#find({ method: "GET", path: pathOf(id), headers, about: [checkId(id)] });
     if (person) await this.#shared.sealer?.openPeople([[id, person.fields]], options?.context, 1);
     if (person) parseDates([person.fields], this.#shared.dates);
@@ -112,7 +114,7 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["search"]} */
   async search(field, options) {
-    const { context, ...query } = this.#withPurpose(options);
+    const { context, ...query } = this.#withPurpose(checkOptions("search", options));
     for (const name of [field].flat()) this.#shared.sealer?.refuseQuery(name);
     if (query.equals && this.#shared.dates.includes(`${field}`)) query.equals = toDay(query.equals, `${field}`);
     const hits = await search(this.#send, field, query);
@@ -128,15 +130,17 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["findByEmail"]} */
   async findByEmail(equals, options) {
-    options = checkOptions("findByEmail", options);
-    const { field = "email", linearizable = true, domain, purpose, after } = options ?? {};
+    checkOptions("findByEmail", options);
+    const { field = "email", linearizable = true, domain, purpose, after } = this.#withPurpose(options);
+    // Without a purpose, the search would miss everybody who has objected to anything.
+    if (!purpose) throw new TypeError('findByEmail needs a purpose: pass one, such as { purpose: "login" }');
     if (equals === undefined || equals === null || !String(equals).trim()) return undefined;
     return onlyHit(this.searchPages(field, { equals, limit: 2, linearizable, domain, purpose, after }));
   }
 
   /** @type {api.Cloakroom["arrange"]} */
   async arrange(ids, field, options) {
-    options = checkOptions("arrange", options);
+    checkOptions("arrange", options);
     this.#shared.sealer?.refuseQuery(field);
     return arrange(this.#send, list(ids), field, this.#withPurpose(options));
   }
@@ -253,8 +257,8 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["mintRead"]} */
   async mintRead(asked, options) {
-    options = checkOptions("mintRead", options);
-    const { fields = ["display_name"], form, partialBudget = this.#shared.defaults.partialBudget } = options;
+    checkOptions("mintRead", options);
+    const { fields = ["display_name"], form, partialBudget = this.#shared.defaults.partialBudget ?? true } = options;
     const members = { ids: pseudonyms(list(asked)), fields: list(fields), form, partial_budget: partialBudget };
     try {
       if (members.ids.length) return await mint(this.#send, members, this.#withPurpose(options));
@@ -268,8 +272,11 @@ class Cloakroom {
   /** @type {api.Cloakroom["mintDeposit"]} */
   async mintDeposit(fields, options) {
     checkOptions("mintDeposit", options);
-    const members = { fields: list(fields), domain: options.domain, provisional: options.provisional || undefined };
-    return mint(this.#send, { write: true, ...members }, this.#withPurpose(options));
+    const { domain, provisional } = options;
+    if (!provisional && provisional !== false) {
+      throw new TypeError("mintDeposit needs provisional: true if you claim the person after your commit, or false");
+    }
+    return mint(this.#send, { write: true, fields: list(fields), domain, provisional }, this.#withPurpose(options));
   }
 
   /** @type {api.Cloakroom["mintUpdate"]} */
@@ -294,11 +301,12 @@ class Cloakroom {
   /**
    * @param {string[]} fields
    * @param {api.ResolveOptions & api.OpenOptions} [options]
+   * @param {boolean} [hasLabels] The caller shows labels, so by default it takes the people who fit the budget.
    */
-  #query(fields, options) {
+  #query(fields, options, hasLabels) {
     const { form, after, linearizable, context } = options ?? {};
     const purpose = options?.purpose ?? this.#purpose;
-    const partialBudget = options?.partialBudget ?? this.#shared.defaults.partialBudget;
+    const partialBudget = options?.partialBudget ?? this.#shared.defaults.partialBudget ?? hasLabels;
     return { fields, form, purpose, after, linearizable, partialBudget, context, actor: this.#actor };
   }
 

@@ -3,6 +3,7 @@
 const READ = ["purpose", "after", "linearizable"];
 const RESOLVE = [...READ, "form", "partialBudget"];
 const NAME = [...RESOLVE, "context", "field", "noun"];
+const SEARCH = ["equals", "contains", "limit", "cursor", "fields", "domain", "context"];
 const WRITE = ["ttl", "context", "idempotencyKey"];
 const NEW_PERSON = ["domain", "provisional"];
 const MINT = ["origin", "ttl", "purpose"];
@@ -18,6 +19,7 @@ const KNOWN = {
   names: NAME,
   resolve: [...RESOLVE, "context"],
   get: [...READ, "context"],
+  search: [...READ, ...SEARCH, "order", "orderBy", "locale"],
   findByEmail: [...READ, "field", "domain"],
   arrange: [...READ, "contains", "order", "locale"],
   deposit: [...WRITE, ...NEW_PERSON],
@@ -37,16 +39,11 @@ const KNOWN = {
   revealMarkers: [...NAME, "format"],
 };
 
-const LIKE_CONSISTENCY = /^(linear|consisten)/i;
-/** Any other key may be data that was passed in the wrong place, so no warning quotes it. */
+/** Any other key may be data that was passed in the wrong place, so no error quotes it. */
 const LIKE_OPTION = /^[a-z_]{1,30}$/i;
-const MAX_WARNINGS = 100;
-const warned = new Set();
 
 /**
- * Warns once of each option that the call does not know, and returns the options to use. An unknown option that looks
- * like a consistency makes a read linearizable, unless it names the lease read or the caller has set `linearizable`.
- * It does not throw, because released programs pass such options.
+ * Returns the options, or throws a TypeError if the call does not know one. An undefined value counts as not given.
  * @template T
  * @param {keyof typeof KNOWN} call
  * @param {T} options
@@ -55,32 +52,13 @@ const warned = new Set();
 function checkOptions(call, options) {
   /** @type {string[]} */
   const known = KNOWN[call];
-  if (typeof options === "string") warnOnce(`${call} ignores a string in place of its options`);
-  if (!options || typeof options !== "object") return options;
-  const given = /** @type {Record<string, unknown>} */ (options);
-  const mayGuess = known.includes("linearizable") && given.linearizable === undefined;
-  let used = options;
-  for (const name of Object.keys(options)) {
-    if (known.includes(name)) continue;
-    const value = given[name];
-    if (value === undefined) continue;
-    const unknown = `${call} has no option ${LIKE_OPTION.test(name) ? `"${name}"` : "of such a name"}`;
-    const isLease = typeof value === "string" && value.toLowerCase() === "lease";
-    if (mayGuess && value && !isLease && LIKE_CONSISTENCY.test(name)) {
-      warnOnce(`${unknown}, and takes it for "linearizable"`);
-      used = { ...options, linearizable: true };
-    } else {
-      warnOnce(`${unknown}, and ignores it. Its options: ${known.join(", ") || "none"}`);
-    }
+  if (typeof options === "string") throw new TypeError(`${call} takes its options as an object, not as a string`);
+  for (const [name, value] of Object.entries(options ?? {})) {
+    if (value === undefined || known.includes(name)) continue;
+    const which = LIKE_OPTION.test(name) ? `"${name}"` : "of such a name";
+    throw new TypeError(`${call} has no option ${which}. Its options: ${known.join(", ") || "none"}`);
   }
-  return used;
+  return options;
 }
 
-/** @param {string} message */
-function warnOnce(message) {
-  if (warned.has(message) || warned.size >= MAX_WARNINGS) return;
-  warned.add(message);
-  process.emitWarning(message, { type: "CloakroomWarning", code: "unknown-option" });
-}
-
-module.exports = { checkOptions, warnOnce };
+module.exports = { checkOptions };

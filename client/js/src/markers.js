@@ -2,7 +2,7 @@
 /** @import * as api from "../text.js" */
 const { tagRanges } = require("./html-tags.js");
 const { canonical, label, parseMarker } = require("./ids.js");
-const { checkOptions, warnOnce } = require("./known-options.js");
+const { checkOptions } = require("./known-options.js");
 
 /** It ends at a space, at an angle bracket, or with the ASCII. */
 const URL_REST = /(?::\/\/|\bwww\.)[!-;=?-~]*/;
@@ -21,6 +21,7 @@ const BIDI_CONTROLS = /[\u202a-\u202e\u2066-\u2069]/g;
 const PARAGRAPH_ENDS = /[\n\r\x1c-\x1e\x85\u2029]/g;
 /** So one text can neither use up a budget nor overflow the caller's query. */
 const MAX_PEOPLE_IN_TEXT = 100;
+let warnedOfPeople = false;
 
 /** @type {typeof api.revealMarkers} */
 async function revealMarkers(client, texts, people, options = {}) {
@@ -113,7 +114,11 @@ function checkList(people) {
 function pseudonymsIn(people) {
   checkList(people);
   const ids = new Set([...people].filter(Boolean).map(canonical));
-  if (ids.has(undefined)) warnOnce("revealMarkers ignores people that are no pseudonyms, such as rows or markers");
+  if (ids.has(undefined) && !warnedOfPeople) {
+    warnedOfPeople = true;
+    const message = "revealMarkers ignores people that are no pseudonyms, such as rows or markers";
+    process.emitWarning(message, { type: "CloakroomWarning", code: "unknown-option" });
+  }
   return ids;
 }
 

@@ -20,7 +20,10 @@ const { canonical } = require("./ids.js");
 
 const MAX_IDS = 1000;
 
-/** @param {api.ReadOptions} options */
+/**
+ * @param {api.ReadOptions} options
+ * @returns {Record<string, string | undefined>}
+ */
 function readHeaders({ purpose, after, linearizable }) {
   return {
     "Cloakroom-Purpose": purpose,
@@ -33,8 +36,8 @@ function readHeaders({ purpose, after, linearizable }) {
  * With the actor in the key, two actors share neither a request nor a cached value.
  * @param {Query} query
  */
-function keyOf({ fields, form, purpose, after, linearizable, partialBudget, actor }) {
-  return JSON.stringify([fields, form, purpose, after, !!linearizable, !!partialBudget, actor]);
+function keyOf({ fields, form, purpose, after, linearizable, actor }) {
+  return JSON.stringify([fields, form, purpose, after, !!linearizable, actor]);
 }
 
 /** Answers from the cache, and gathers the other ids of one tick into one request. */
@@ -100,6 +103,7 @@ class Resolver {
    */
   async #join(wanted, query, key, unshared, hasLabels) {
     let batchKey = query.token ? key + query.token : key;
+    if (query.partialBudget) batchKey += " partial"; // a resolve that fails as a whole must use up no budget
     if (hasLabels && this.#cluster.breaker.open) batchKey += " page"; // it must not join a resolve that waits
     let batch = this.#batches.get(batchKey);
     if (!batch) {
@@ -251,7 +255,6 @@ function resolveCall(ids, { fields, form, purpose, after, linearizable, partialB
   const end = partialBudget ? ',"partial":true,"partial_budget":true}' : ',"partial":true}';
   const start = `{"ids":["${ids.join('","')}"],`; // they need no escapes
   const query = JSON.stringify({ fields, form, purpose }).slice(1, -1);
-  /** @type {Record<string, string | undefined>} */
   const headers = readHeaders({ after, linearizable });
   headers.Prefer = "ordered";
   return {

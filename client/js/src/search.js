@@ -14,17 +14,14 @@ const { readHeaders } = require("./resolver.js");
  * @returns {Promise<api.Hits>}
  */
 async function search(send, field, options) {
-  const { order, orderBy, locale, ...rest } = options;
-  const { equals, contains, limit, fields, cursor, domain, purpose, after, linearizable, ...others } = rest;
-  const unknown = Object.entries(others).find(([, value]) => value !== undefined)?.[0];
-  if (unknown) throw new TypeError(`search has no option "${unknown}"`);
+  const { equals, contains, limit, fields, cursor, domain, order, orderBy, locale } = options;
   const sorted = { order, order_by: orderBy, locale };
   // A first page often has its cursor from an empty form field or query parameter.
   const body = encode({ field, equals, contains, limit, fields, cursor: cursor || undefined, domain, ...sorted });
   const { body: page, withheld } = await post(
     send,
     { path: "/v1/search", body, reads: Math.max(limit || 1, 1) },
-    { purpose, after, linearizable },
+    options,
   );
   const subjects = new Map(Object.entries(page.subjects ?? {}));
   return { ids: page.ids, subjects, complete: page.complete, cursor: page.cursor, ...(withheld && { withheld }) };

@@ -48,7 +48,7 @@ class Writes {
     if (!this.#all || this.#all.until <= now) return send(call);
     const writes = call.about ? [this.#overflow, ...call.about.map((id) => this.#byId.get(id))] : [this.#all];
     const indexes = new Set(writes.flatMap((write) => (write && write.until > now ? [write.index] : [])));
-    if (!indexes.size || call.headers?.["Cloakroom-Consistency"]) return send(call);
+    if (!indexes.size || call.headers?.["Cloakroom-Consistency"] === "linearizable") return send(call);
     const [index] = indexes;
     const after = call.headers?.["Cloakroom-Index"] || index;
     if (index && indexes.size === 1 && after === index) {

@@ -25,5 +25,7 @@ test("over the budget, the people who count keep their names", async (t) => {
   const { subjects, retryAfter, ...rest } = await client.resolve([ada, cy.toUpperCase()], ["display_name"]);
   assert.deepEqual(rest, { missing: [], unavailable: [], invalid: [], overBudget: [cy.toUpperCase()] });
   assert.ok(subjects.has(ada) && retryAfter > 0);
+  assert.deepEqual([...(await strict.names([ada, cy])).values()], ["Ada", label(cy)]);
+  assert.deepEqual([...(await strict.names([ada, cy], { partialBudget: false })).values()], [label(ada), label(cy)]);
   await assert.rejects(strict.resolve([ada, cy], ["display_name"]), { code: "budget" });
 });

@@ -37,6 +37,8 @@ test("an id may be a driver's UUID object, and an empty address finds nobody", a
   assert.equal((await client.get(uuid)).id, id);
   await client.erase(uuid);
   assert.equal(await client.name(uuid), `Customer ${id.slice(0, 4)}`);
-  for (const address of ["", " \t", null, undefined]) assert.equal(await client.findByEmail(address), undefined);
+  for (const address of ["", " \t", null, undefined]) {
+    assert.equal(await client.findByEmail(address, { purpose: "contact" }), undefined);
+  }
   await assert.rejects(client.deposit({ birth_date: new Date(0) }), { code: "schema" }); // without the option dates
 });

@@ -28,7 +28,8 @@ test("a person is stored, changed, tied to a login and erased", async (t) => {
   await assert.rejects(client.update(id, { display_name: "Late" }, { version }), { status: 412 });
   await assert.rejects(client.deposit({ birth_date: "soon" }), ({ faults }) => faults[0].field === "birth_date");
   await assert.rejects(client.deposit({ birth_date: "soon" }), /schema: birth_date is not a date/);
-  await assert.rejects(client.mintDeposit(["displayname"], { origin: "https://shop.example" }), /schema: displayname /);
+  const signUp = { origin: "https://shop.example", provisional: true };
+  await assert.rejects(client.mintDeposit(["displayname"], signUp), /schema: displayname /);
   await until(async () => (await client.name(id, { form: "masked", after: index })) === "Z***");
 
   assert.equal(await client.lookUp(source), undefined);
@@ -49,8 +50,8 @@ test("a taken value is refused, and every page of a search comes", async (t) => 
   for (const display_name of names) ids.push((await client.deposit({ display_name, email: "two@example.org" })).id);
   await client.update(ids[0], { phone: "+493012345" });
   await assert.rejects(client.deposit({ phone: "+493012345" }), { code: "value-taken", status: 409 });
-  await assert.rejects(client.findByEmail("two@example.org"), { code: "ambiguous" });
-  assert.equal(await client.findByEmail("nobody@example.org"), undefined);
+  await assert.rejects(client.findByEmail("two@example.org", { purpose: "contact" }), { code: "ambiguous" });
+  assert.equal(await client.findByEmail("nobody@example.org", { purpose: "contact" }), undefined);
 
   const hits = [];
   const query = { contains: "strasse", limit: 1, linearizable: true };

@@ -10,7 +10,7 @@ const EMPTY = { grant: "", expires: "", ids: [], id: "" };
 
 test("a read grant takes ids as a database gives them, and the client's settings", async (t) => {
   const node = await fake(t, json(201, { id: ID, version: "01" }, { "Cloakroom-Index": "i1" }), json(200, answer));
-  const client = connect(t, [node], { purpose: "care", partialBudget: true });
+  const client = connect(t, [node], { purpose: "care" });
   await client.deposit({});
   const other = randomUUID();
   const asked = [ID.toUpperCase(), null, undefined, 4711, { toString: () => other }, ID];
@@ -25,7 +25,7 @@ test("a read grant takes ids as a database gives them, and the client's settings
 
 test("a grant is plain data without symbols, which frameworks pass to a page", async (t) => {
   const client = connect(t, [await fake(t, json(200, { ...answer, id: ID }))]);
-  const mints = [client.mintRead([ID], { origin }), client.mintDeposit(["email"], { origin })];
+  const mints = [client.mintRead([ID], { origin }), client.mintDeposit(["email"], { origin, provisional: true })];
   for (const grant of await Promise.all([...mints, client.mintRead([], { origin })])) {
     assert.equal(Object.getPrototypeOf(grant), Object.prototype);
     assert.deepEqual(Reflect.ownKeys(grant), Object.keys(EMPTY));
@@ -54,11 +54,19 @@ test("a write grant is retried as a read, and its failure rejects", async (t) =>
   const written = json(200, { ...answer, id: ID });
   const node = await fake(t, written, written, problem(403, "denied"));
   const client = connect(t, [await fake(t, hangUp), node], { partialBudget: true });
-  const created = await client.mintDeposit(["email"], { origin, domain: "shop" });
+  const created = await client.mintDeposit(["email"], { origin, domain: "shop", provisional: false });
   assert.deepEqual({ ...created }, { ...answer, ids: [], id: ID });
   await client.mintUpdate(ID.toUpperCase(), ["email"], { origin });
-  assert.deepEqual(node.requests[0].body, { write: true, fields: ["email"], origin, domain: "shop" });
+  assert.deepEqual(node.requests[0].body, {
+    write: true,
+    fields: ["email"],
+    origin,
+    domain: "shop",
+    provisional: false,
+  });
   assert.deepEqual(node.requests[1].body, { write: true, fields: ["email"], origin, ids: [ID] });
   await assert.rejects(client.mintUpdate(null, ["email"], { origin }), { code: "malformed-id" });
-  await assert.rejects(client.mintDeposit(["email"], { origin }), { code: "denied", outcomeUnknown: false });
+  await assert.rejects(client.mintDeposit(["email"], { origin }), /TypeError.*needs provisional/);
+  const denied = client.mintDeposit(["email"], { origin, provisional: true });
+  await assert.rejects(denied, { code: "denied", outcomeUnknown: false });
 });

@@ -4,106 +4,66 @@ import { resolve } from "node:path";
 import { test } from "node:test";
 import { Cloakroom } from "cloakroom-client";
 import { Sealer } from "cloakroom-client/sealed";
-import { hide, reveal, revealMarkers } from "cloakroom-client/text";
-import { connect, everyoneIsAda, fake, ID, json, problem, silent } from "./fakes.js";
+import { hide, reveal, revealMarkers, revealStream } from "cloakroom-client/text";
+import { connect, fake, ID, json, problem, silent } from "./fakes.js";
 
 const source = { issuer: "https://login.example.org", subject: "1" };
 
-function warnings(t) {
-  const { mock } = t.mock.method(process, "emitWarning", () => {});
-  return () => mock.calls.map((call) => call.arguments[0]);
-}
-
-test("a misspelt option of the client warns once, and the client works", async (t) => {
-  const warned = warnings(t);
-  const node = await fake(t, everyoneIsAda);
-  for (let i = 0; i < 2; i++) {
-    const client = connect(t, [node], { readTimout: 500, unset: undefined });
-    assert.equal(await client.as("e7").name(ID), "Ada");
-  }
-  connect(t, [await fake(t, silent)], { cache: { maxage: 1 } });
-  new Sealer({ fields: { diagnosis: { lable: "" } }, key: [] });
-  const named = warned().map((message) => message.split(",")[0]);
-  assert.deepEqual(named, [
-    'Cloakroom has no option "readTimout"',
-    'cache has no option "maxage"',
-    'Sealer has no option "key"',
-    'a sealed field has no option "lable"',
-  ]);
-  assert.match(warned()[0], /Its options: .*readTimeout/);
+test("a misspelt option of a constructor throws, also a nested one", () => {
+  const good = { addresses: "https://localhost", token: "t", unset: undefined };
+  assert.throws(
+    () => new Cloakroom({ ...good, readTimout: 500 }),
+    /TypeError.*"readTimout". Its options: .*readTimeout/,
+  );
+  assert.throws(() => new Cloakroom({ ...good, cache: { maxage: 1 } }), /cache has no option "maxage"/);
+  assert.throws(() => new Sealer({ fields: { diagnosis: {} }, key: [] }), /Sealer has no option "key"/);
+  assert.throws(() => new Sealer({ fields: { diagnosis: { lable: "" } } }), /a sealed field has no option "lable"/);
+  const first = Cloakroom.shared("options", good);
+  assert.throws(() => Cloakroom.shared("options", { ...good, nuon: "Member" }), /Cloakroom has no option "nuon"/);
+  first.close();
 });
 
-test("a misspelt consistency warns, and gets the stricter read", async (t) => {
-  const warned = warnings(t);
+test("every call rejects an unknown option, sends nothing, and quotes no data", async (t) => {
   const node = await fake(t, problem(403, "denied"));
-  const client = connect(t, [node], { onError() {} });
-  for (const options of [{ linearisable: true }, { consistency: "strong" }]) {
-    await Promise.allSettled([client.name(ID, options)]);
-    await Promise.allSettled([
-      client.resolve([ID], ["email"], options),
-      client.get(ID, options),
-      client.arrange([ID], "email", options),
-      client.mintRead([ID], { origin: "https://shop.example", ...options }),
-      client.findByEmail("ada@example.org", options),
-    ]);
+  const client = connect(t, [node], { purpose: "login" });
+  const options = { ifMatch: "secret" };
+  const calls = [
+    () => client.name(ID, options),
+    () => client.names([ID], options),
+    () => client.resolve([ID], ["email"], options),
+    () => client.get(ID, options),
+    () => client.search("email", options),
+    () => client.searchPages("email", options).next(),
+    () => client.findByEmail("ada@example.org", options),
+    () => client.arrange([ID], "email", options),
+    () => client.deposit({}, options),
+    () => client.signUp({}, "0123456789abcdef", silent, options),
+    () => client.update(ID, {}, options),
+    () => client.erase(ID, options),
+    () => client.scheduleErasure(ID, options),
+    () => client.cancelErasure(ID, options),
+    () => client.findOrCreate(source, {}, options),
+    () => client.lookUp(source, options),
+    () => client.mintRead([ID], options),
+    () => client.mintDeposit([], options),
+    () => client.mintUpdate(ID, [], options),
+    () => hide(client, "", [], [], options),
+    () => reveal(client, "", {}, options),
+    () => revealStream(client, [], {}, options).next(),
+    () => revealMarkers(client, [], [], options),
+  ];
+  for (const call of calls)
+    await assert.rejects(call, /^TypeError: \w+ has no option "ifMatch". Its options: /, `${call}`);
+  for (const data of [{ "secret@example.org": 1 }, "secret"]) {
+    await assert.rejects(client.get(ID, data), (error) => error instanceof TypeError && !/secret/.test(error.message));
   }
-  const sent = node.requests.map(({ headers }) => headers["cloakroom-consistency"]);
-  assert.deepEqual(sent, Array(12).fill("linearizable"));
-  assert.equal(warned().length, 12);
-  assert.equal(warned()[0], 'names has no option "linearisable", and takes it for "linearizable"');
-});
-
-test("the consistency `lease` warns once, and no guess overrides `linearizable`", async (t) => {
-  const warned = warnings(t);
-  const node = await fake(t, everyoneIsAda);
-  const client = connect(t, [node]);
-  for (const [options, want] of [
-    [{ consistency: "lease" }, undefined],
-    [{ consistency: "Lease" }, undefined],
-    [{ consistency: "lease", linearizable: false }, undefined],
-    [{ consistency: "lease", linearizable: true }, "linearizable"],
-    [{ consistency: "strong", linearizable: false }, undefined],
-  ]) {
-    assert.equal(await client.name(ID, options), "Ada");
-    assert.equal(node.requests.at(-1).headers["cloakroom-consistency"], want, JSON.stringify(options));
-  }
-  assert.equal(warned().length, 1);
-  assert.match(warned()[0], /^names has no option "consistency", and ignores it/);
-});
-
-test("every call warns of an unknown option, and quotes no data", async (t) => {
-  const warned = warnings(t);
-  const client = connect(t, [await fake(t, problem(403, "denied"))]);
-  const options = { odd: "secret" };
-  const calls = {
-    deposit: () => client.deposit({}, options),
-    signUp: () => client.signUp({}, "0123456789abcdef", silent, options),
-    update: () => client.update(ID, {}, options),
-    erase: () => client.erase(ID, options),
-    scheduleErasure: () => client.scheduleErasure(ID, options),
-    cancelErasure: () => client.cancelErasure(ID, options),
-    findOrCreate: () => client.findOrCreate(source, {}, options),
-    lookUp: () => client.lookUp(source, options),
-    mintDeposit: () => client.mintDeposit([], options),
-    mintUpdate: () => client.mintUpdate(ID, [], options),
-    hide: () => hide(client, "", [], [], options),
-    reveal: () => reveal(client, "", {}, options),
-    revealMarkers: () => revealMarkers(client, [], [], options),
-  };
-  for (const call of Object.values(calls)) await Promise.allSettled([call()]);
-  const named = warned().map((message) => message.split(",")[0]);
-  const want = Object.keys(calls).map((call) => `${call} has no option "odd"`);
-  assert.deepEqual(named, want);
-
-  await Promise.allSettled([client.get(ID, { "secret@example.org": 1 }), client.get(ID, "secret")]);
-  assert.equal(warned().length, want.length + 2);
-  assert.doesNotMatch(warned().join(), /secret/);
+  assert.equal(node.requests.length, 0);
 });
 
 test("the client knows every option that its types declare", () => {
   const read = (file) => readFileSync(`node_modules/cloakroom-client/${file}`, "utf8");
   const types = ["index.d.ts", "text.d.ts", "sealed.d.ts"].map(read).join("");
-  const blocks = types.matchAll(/^export interface (?!Page)(?:\w*Options|NewPerson|SealedField)\b.*?^}/gms);
+  const blocks = types.matchAll(/^export interface (?:\w*Options|NewPerson|SealedField)\b.*?^}/gms);
   const declared = [...blocks].flatMap(([block]) => block.match(/(?<=^ {2})\w+(?=\??:)/gm));
   assert.ok(declared.includes("readTimeout"));
   const known = read("src/known-options.js");

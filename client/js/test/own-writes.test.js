@@ -61,3 +61,16 @@ test("writes that do not fit into memory are seen too", async (t) => {
   const { headers } = await writes.send({ about: ["id10000"] }, (call) => call);
   assert.deepEqual(headers, { "Cloakroom-Consistency": "linearizable" });
 });
+
+test("a get asks for a lease only if told, and then still sees the client's writes", async (t) => {
+  const person = json(200, { id: ID, version: "01", fields: {} });
+  const node = await fake(t, person, person, json(200, { id: ID, version: "02" }, { "Cloakroom-Index": "i1" }), person);
+  const client = connect(t, [node]);
+  await client.get(ID);
+  await client.get(ID, { linearizable: false });
+  t.mock.method(performance, "now", () => 0);
+  await client.update(ID, {});
+  await client.get(ID, { linearizable: false });
+  assert.deepEqual(node.requests.map(demand), [undefined, "lease", undefined, "lease"]);
+  assert.equal(node.requests[3].headers["cloakroom-index"], "i1");
+});

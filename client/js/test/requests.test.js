@@ -141,7 +141,7 @@ test("errors and the client show no value or token", async (t) => {
 test("a call over the budget does not fail the others of its batch", async (t) => {
   for (const refusal of [problem(429, "budget"), problem(413, "too-large")]) {
     const node = await fake(t, (response, body) => (body.ids.length > 2 ? refusal : everyoneIsAda)(response, body));
-    const client = connect(t, [node]);
+    const client = connect(t, [node], { partialBudget: false });
     const refused = assert.rejects(client.resolve([randomUUID(), randomUUID(), randomUUID()], ["display_name"]));
     assert.deepEqual(await Promise.all([client.name(ID), client.name(ID), refused]), ["Ada", "Ada", undefined]);
     assert.deepEqual(

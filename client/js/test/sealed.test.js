@@ -72,8 +72,9 @@ test("a bad value gets an error of its own, and hides nothing else", async (t) =
     await raw.update(id, { diagnosis: await make(id) });
     ids.push(id);
   }
-  const options = { linearizable: true, field: "diagnosis" };
-  const { subjects, missing } = await app.resolve([...ids, good], ["display_name", "diagnosis", "notes"], options);
+  const fresh = { linearizable: true };
+  const options = { ...fresh, field: "diagnosis" };
+  const { subjects, missing } = await app.resolve([...ids, good], ["display_name", "diagnosis", "notes"], fresh);
   assert.deepEqual([subjects.get(good), missing], [{ diagnosis: "asthma" }, []]);
   for (const [i, [reason]] of cases.entries()) {
     const { diagnosis, ...others } = subjects.get(ids[i]);
@@ -168,7 +169,7 @@ test("a bad configuration fails at once, and shows no key", async (t) => {
   ]) {
     assert.throws(
       () => new Sealer(options),
-      (error) => /must|more than/.test(error.message) && !inspect(error).includes(secret),
+      (error) => /must|more than|no option/.test(error.message) && !inspect(error).includes(secret),
     );
   }
   assert.throws(() => client(t, { sealed: { fields: { diagnosis: field } } }), TypeError);

@@ -37,7 +37,7 @@ test("findByEmail never guesses", async (t) => {
   ]) {
     const node = await fake(t, ...answers);
     const client = connect(t, [node], { retries: 0 });
-    assert.equal(await client.findByEmail("ada@example.org").catch(({ code }) => code), want);
+    assert.equal(await client.findByEmail("ada@example.org", { purpose: "login" }).catch(({ code }) => code), want);
     assert.deepEqual(node.requests[0].body, { field: "email", equals: "ada@example.org", limit: 2 });
     assert.equal(node.requests[0].headers["cloakroom-consistency"], "linearizable");
   }
@@ -82,5 +82,15 @@ test("search and arrange send the order", async (t) => {
       { field: "name", order: "descending", order_by: ["last", "first"], locale: "sv" },
       { ids: [ID], field: "name", order: "ascending", locale: "sv" },
     ],
+  );
+});
+
+test("findByEmail needs the purpose of the call or of the client", async (t) => {
+  const node = await fake(t, json(200, { ids: [ID], complete: true }));
+  await assert.rejects(connect(t, [node]).findByEmail("ada@example.org"), /TypeError.*purpose: "login"/);
+  assert.equal(await connect(t, [node], { purpose: "shop" }).findByEmail("ada@example.org"), ID);
+  assert.deepEqual(
+    node.requests.map(({ headers }) => headers["cloakroom-purpose"]),
+    ["shop"],
   );
 });

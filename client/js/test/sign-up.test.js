@@ -52,7 +52,7 @@ test("a form that is sent again does not bring back a person who has left", asyn
   await client.scheduleErasure(id);
   await assert.rejects(client.signUp(...form, fail), { code: "erased" });
   assert.equal((await client.erasureStatus(id)).state, "scheduled");
-  assert.equal(await client.findByEmail(form[0].email), undefined);
+  assert.equal(await client.findByEmail(form[0].email, { purpose: "display" }), undefined);
 });
 
 test("a failed commit leaves the address free", async () => {
@@ -60,7 +60,7 @@ test("a failed commit leaves the address free", async () => {
     const [fields, key] = newForm();
     await assert.rejects(client.signUp(fields, key, fail), (error) => error === rollback && !error.pseudonym);
     const id = await client.signUp({ ...fields, ...change }, otherKey ?? key, same);
-    assert.equal(await client.findByEmail(fields.email), id);
+    assert.equal(await client.findByEmail(fields.email, { purpose: "display" }), id);
   }
 });
 
@@ -74,7 +74,7 @@ test("the loser of two forms gets its pseudonym, which a log leaves out", async 
     .catch(same);
   assert.deepEqual([error.code, error.pseudonym], ["value-taken", loser]);
   assert.ok(!(inspect(error) + JSON.stringify(error)).includes(loser));
-  assert.equal(await client.findByEmail(fields.email), winner);
+  assert.equal(await client.findByEmail(fields.email, { purpose: "display" }), winner);
 });
 
 test("a sign-up with a sealed value can be repeated", async () => {
@@ -92,7 +92,7 @@ test("a sign-up needs a long key and a function", async () => {
   for (const bad of [undefined, "x".repeat(15), [key]])
     await assert.rejects(client.signUp(fields, bad, fail), TypeError);
   await assert.rejects(client.signUp(fields, key), TypeError);
-  assert.equal(await client.findByEmail(fields.email), undefined);
+  assert.equal(await client.findByEmail(fields.email, { purpose: "display" }), undefined);
 });
 
 test("a claim is repeated during an outage, and its last error has the pseudonym", async (t) => {

@@ -28,3 +28,6 @@ class PartialBudget(Case):
         self.assertEqual(result.over_budget, [cy.upper()])
         self.assertGreater(result.retry_after, 0)
         self.assertEqual(self.failure(client.resolve, [ada, cy], ["email"], partial_budget=False).code, "budget")
+        default = self.connect(addresses=node.address, token=node.token, on_error=errors.append)
+        self.assertEqual(default.names([ada, cy]), {ada: "Ada", cy: label(cy)})
+        self.assertEqual(self.failure(default.resolve, [ada, cy], ["email"]).code, "budget")

@@ -90,7 +90,7 @@ class WarmCache(unittest.TestCase):
     def test_a_caller_cannot_change_a_cached_value(self):
         query = Query(("a",), None, None, None, False, False, None)
         for fields in {"a": "text"}, {"a": [1]}:
-            self.cache.keep({ID: copy.deepcopy(fields)}, query, 10)
+            self.cache.keep({ID: copy.deepcopy(fields)}, query.cache_key(), 10)
             for _ in range(2):
                 got = fetch(None, self.cache, [ID], query).resolved({ID: ID}).subjects[ID]
                 self.assertEqual(got, fields)

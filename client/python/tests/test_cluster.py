@@ -48,8 +48,8 @@ class RealNodes(Case):
         ids = [client.deposit({"display_name": name, "email": "two@example.org"}).id for name in names]
         client.update(ids[0], {"phone": "+493012345"})
         self.assertEqual(self.failure(client.deposit, {"phone": "+493012345"}).code, "value-taken")
-        self.assertEqual(self.failure(client.find_by_email, "two@example.org").code, "ambiguous")
-        self.assertIsNone(client.find_by_email("nobody@example.org"))
+        self.assertEqual(self.failure(client.find_by_email, "two@example.org", purpose="contact").code, "ambiguous")
+        self.assertIsNone(client.find_by_email("nobody@example.org", purpose="contact"))
 
         pages = client.search_pages("display_name", contains="strasse", limit=1, linearizable=True)
         hits = [id for page in pages for id in page.ids]

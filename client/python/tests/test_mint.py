@@ -15,7 +15,7 @@ MINTED = {"grant": "ckg1_secret", "expires": "2030-01-02T03:04:05Z"}
 class Mint(Case):
     def test_a_read_grant_takes_ids_as_a_database_gives_them_and_the_clients_settings(self):
         node = self.fake(answer(201, {"id": ID, "version": "01"}, "Cloakroom-Index: i1\r\n"), answer(200, MINTED))
-        client = self.connect(node, purpose="care", partial_budget=True)
+        client = self.connect(node, purpose="care")
         client.deposit({})
         other = uuid4()
         grant = client.as_actor("e7").mint_read([ID.upper(), None, 4711, other, ID], origin=ORIGIN, ttl="5m")
@@ -42,12 +42,18 @@ class Mint(Case):
         written = answer(200, {**MINTED, "id": ID})
         node = self.fake(written, written, problem(403, "denied"))
         client = self.connect(self.fake(hang_up), node, partial_budget=True)
-        self.assertEqual(client.mint_deposit(["email"], origin=ORIGIN, domain="shop"), BrowserGrant(**MINTED, id=ID))
+        with self.assertRaisesRegex(TypeError, "provisional"):
+            client.mint_deposit(["email"], origin=ORIGIN)  # pyright: ignore[reportCallIssue]
+        created = client.mint_deposit(["email"], origin=ORIGIN, domain="shop", provisional=False)
+        self.assertEqual(created, BrowserGrant(**MINTED, id=ID))
         client.mint_update(ID.upper(), ["email"], origin=ORIGIN)
         common = {"write": True, "fields": ["email"], "origin": ORIGIN}
-        self.assertEqual([r.body for r in node.requests], [{**common, "domain": "shop"}, {**common, "ids": [ID]}])
+        self.assertEqual(
+            [r.body for r in node.requests],
+            [{**common, "domain": "shop", "provisional": False}, {**common, "ids": [ID]}],
+        )
         self.assertEqual(self.failure(client.mint_update, None, ["email"], origin=ORIGIN).code, "malformed-id")
-        self.assertEqual(self.failure(client.mint_deposit, ["email"], origin=ORIGIN).code, "denied")
+        self.assertEqual(self.failure(client.mint_deposit, ["email"], origin=ORIGIN, provisional=True).code, "denied")
 
     def test_asyncio_reads_a_database_cursor_in_its_own_thread(self):
         node = self.fake(answer(200, {**MINTED, "id": ID}))
@@ -56,7 +62,7 @@ class Mint(Case):
             with closing(sqlite3.connect(":memory:")) as db:
                 async with AsyncCloakroom(self.connect(node)) as client:
                     view = client.as_actor("e7")
-                    await view.mint_deposit(["email"], origin=ORIGIN)
+                    await view.mint_deposit(["email"], origin=ORIGIN, provisional=True)
                     await view.mint_update(ID, ["email"], origin=ORIGIN)
                     return await view.mint_read((id for (id,) in db.execute("SELECT ?", [ID])), origin=ORIGIN)
 

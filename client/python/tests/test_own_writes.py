@@ -40,6 +40,16 @@ class OwnWrites(Case):
             client.name(uuid4())
         self.assertEqual(demands(node.requests[1:]), ["i1"] * 5 + [None] * 7)
 
+    def test_a_get_asks_for_a_lease_only_if_told_and_then_still_sees_own_writes(self):
+        node = self.fake(nobody, nobody, wrote(ID, "i1"), nobody)
+        client = self.connect(node)
+        client.get(ID)
+        client.get(ID, linearizable=False)
+        client.update(ID, {})
+        client.get(ID, linearizable=False)
+        self.assertEqual(demands(node.requests), [None, "lease", None, "lease"])
+        self.assertEqual(node.requests[3].headers["Cloakroom-Index"], "i1")
+
     def test_a_read_that_one_index_cannot_cover_is_linearizable(self):
         bo, cy = str(uuid4()), str(uuid4())
         node = self.fake(wrote(ID, "i1"), wrote(bo, "i2"), hang_up, nobody)

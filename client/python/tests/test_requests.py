@@ -58,7 +58,7 @@ class Reads(Case):
             node = self.fake(lambda handler, no=refusal: (no if handler.body["ids"][2:] else everyone_is_ada)(handler))
 
             async def page(node=node):
-                async with AsyncCloakroom(self.connect(node)) as client:
+                async with AsyncCloakroom(self.connect(node, partial_budget=False)) as client:
                     export = client.resolve([uuid4() for _ in range(3)], ["display_name"])
                     return await asyncio.gather(export, client.name(ID), client.name(ID), return_exceptions=True)
 

@@ -37,6 +37,13 @@ class Search(Case):
         want = [("descending", ["last", "first"], "sv")] * 2 + [("ascending", "last", None), ("ascending", None, "sv")]
         self.assertEqual(got, want)
 
+    def test_find_by_email_needs_the_purpose_of_the_call_or_of_the_client(self):
+        node = self.fake(page([ID], True))
+        with self.assertRaisesRegex(TypeError, 'purpose="login"'):
+            self.connect(node).find_by_email("ada@example.org")
+        self.assertEqual(self.connect(node, purpose="shop").find_by_email("ada@example.org"), ID)
+        self.assertEqual([request.headers["Cloakroom-Purpose"] for request in node.requests], ["shop"])
+
     def test_find_by_email_never_guesses(self):
         for want, *answers in [
             (ID, page([ID], True)),
@@ -50,7 +57,7 @@ class Search(Case):
         ]:
             node = self.fake(*answers)
             try:
-                got = self.connect(node, retries=0).find_by_email("ada@example.org")
+                got = self.connect(node, retries=0).find_by_email("ada@example.org", purpose="contact")
             except CloakroomError as error:
                 got = error.code
             self.assertEqual(got, want)
@@ -73,7 +80,7 @@ class Search(Case):
             client = AsyncCloakroom(self.connect(node))
             self.assertEqual([hits.ids async for hits in client.search_pages("name", contains="ad")], [[], [OTHER]])
             self.assertEqual((await client.search("name", contains="ad")).ids, [ID])
-            self.assertEqual(await client.find_by_email("ada@example.org"), ID)
+            self.assertEqual(await client.find_by_email("ada@example.org", purpose="contact"), ID)
             self.assertEqual((await client.arrange([UUID(ID)], "name")).ids, [UUID(ID)])
 
         asyncio.run(main())

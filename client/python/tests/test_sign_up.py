@@ -77,12 +77,12 @@ class OnASafeNode(Case):
         for number, again in enumerate([{}, {"display_name": "Corrected"}, {"key": token_urlsafe()}]):
             email = f"again{number}@example.org"
             self.roll_back(email=email)
-            self.assertEqual(self.sign_up(email=email, **again), self.app.find_by_email(email))
+            self.assertEqual(self.sign_up(email=email, **again), self.app.find_by_email(email, purpose="display"))
 
     def test_the_loser_of_a_race_gets_its_pseudonym(self):
         error = self.failure(self.sign_up, commit=lambda id: (self.commit(id), self.sign_up(token_urlsafe())))
         self.assertEqual(error.code, "value-taken")
-        self.assertEqual(self.rows - {self.app.find_by_email(self.ada["email"])}, {error.pseudonym})
+        self.assertEqual(self.rows - {self.app.find_by_email(self.ada["email"], purpose="display")}, {error.pseudonym})
         self.assertNotIn(error.pseudonym, f"{error} {error!r}")
 
     def test_a_sealed_value_gives_one_person_too(self):

@@ -35,7 +35,7 @@ class StartNode(Case):
     def test_a_reset_forgets_people_erasures_and_budgets(self):
         with start_node(budget="2/1h") as node:
             for _ in range(3):
-                self.assertIsNone(node.client.find_by_email("ada@example.org"))
+                self.assertIsNone(node.client.find_by_email("ada@example.org", purpose="contact"))
                 ada = node.client.deposit({"display_name": "Ada", "email": "ada@example.org"}, idempotency_key="ada")
                 self.assertEqual(node.client.name(ada.id), "Ada")
                 node.reset()

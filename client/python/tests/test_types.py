@@ -27,7 +27,7 @@ class Types(Case):
             written,
             self.client.get(column).id,
             self.client.update(column, {"display_name": "Ada"}).id,
-            self.client.find_by_email("id@example.org"),
+            self.client.find_by_email("id@example.org", purpose="contact"),
             self.client.search("email", equals="id@example.org").ids[0],
             from_marker(to_marker(column)),
         ):
@@ -37,7 +37,9 @@ class Types(Case):
             self.assertIs(type(pickle.loads(pickle.dumps(id))), str)
 
     def test_an_empty_address_finds_nobody(self):
-        self.assertEqual([self.client.find_by_email(address) for address in ("", " \t")], [None, None])
+        self.assertEqual(
+            [self.client.find_by_email(address, purpose="contact") for address in ("", " \t")], [None, None]
+        )
 
     def test_a_date_goes_in_and_out(self):
         id = self.client.deposit({"display_name": "Dated", "birth_date": BORN}).id

@@ -115,7 +115,7 @@ class AsyncCloakroom:
         context: Context | None = None,
     ) -> dict[Id, str]:
         """See `Cloakroom.names`."""
-        given, query = listed(ids), self._client._query([field], form, purpose, after, linearizable)
+        given, query = listed(ids), self._client._names_query(field, form, purpose, after, linearizable)
         if cached := self._client._cached_names(given, query, context):
             await asyncio.sleep(0)  # a loop over cached pages must let other tasks run
             return cached

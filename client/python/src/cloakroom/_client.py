@@ -78,6 +78,7 @@ class Cloakroom:
         noun: The first word of a fallback label.
         cache: Keeps resolved values in this process. The grant needs the action `events`.
         partial_budget: Over the budget, a resolve still returns the people who count or fit, and lists the others.
+            By default `name`, `names` and `mint_read` do so, and `resolve` fails as a whole.
         dates: The fields whose values `resolve`, `get` and `search` return as `date`. A write always takes a `date`.
         sealed: Seals and opens the fields that it names. It comes from `cloakroom.sealed`. The `context` of a call ties
             sealed values to their person, in 1 to 255 bytes; the default is the pseudonym. A read of several people
@@ -105,7 +106,7 @@ class Cloakroom:
         actor: str | None = None,
         noun: str = "Customer",
         cache: bool | CacheOptions = False,
-        partial_budget: bool = False,
+        partial_budget: bool | None = None,
         dates: Iterable[str] = (),
         sealed: "Sealer | None" = None,
         read_timeout: float = 6,
@@ -187,7 +188,7 @@ class Cloakroom:
         context: Context | None = None,
     ) -> dict[Id, str]:
         """Return each id's name, or its fallback label if there is none or the request fails."""
-        given, query = listed(ids), self._query([field], form, purpose, after, linearizable)
+        given, query = listed(ids), self._names_query(field, form, purpose, after, linearizable)
         if cached := self._cached_names(given, query, context):
             return cached
         texts, plain = canonical_all(given), not self._sealing.concerns(query.fields, context)
@@ -235,11 +236,16 @@ class Cloakroom:
         *,
         purpose: str | None = None,
         after: str | None = None,
-        linearizable: bool = False,
+        linearizable: bool | None = None,
         context: Context | None = None,
     ) -> Person | None:
-        """Read all granted fields and the version. Return None if there is no such person."""
-        headers = read_headers(purpose or self._purpose, after, linearizable)
+        """Read all granted fields and the version. Return None if there is no such person.
+
+        It sees every acknowledged write, unless `linearizable` is False.
+        """
+        headers = read_headers(purpose or self._purpose, after, bool(linearizable))
+        if linearizable is False:
+            headers["Cloakroom-Consistency"] = "lease"
         found = self._find(Call("GET", _path(id), headers, about=[str(id).lower()], reads=1))
         if not found:
             return None
@@ -350,7 +356,10 @@ class Cloakroom:
         """Return the id of the person with this address, or None. A login right after a sign-up works.
 
         Raise "ambiguous" if it finds several people, and "incomplete" if it finds nobody but could not look everywhere.
+        It needs a purpose, here or from the client, because without one any objection would hide a person.
         """
+        if not (purpose or self._purpose):
+            raise TypeError('find_by_email needs a purpose: pass one, such as purpose="login"')
         if not address.strip():
             return None
         return only_hit(
@@ -554,7 +563,7 @@ class Cloakroom:
         """
         if people := pseudonyms(ids):
             headers = read_headers(purpose or self._purpose, after, linearizable)
-            partial = self._partial_budget if partial_budget is None else partial_budget
+            partial = self._partial_budget is not False if partial_budget is None else partial_budget
             try:
                 with with_fallback(), as_page():
                     return mint(
@@ -577,16 +586,16 @@ class Cloakroom:
         fields: Iterable[str],
         *,
         origin: str,
+        provisional: bool | str,
         ttl: str | None = None,
         domain: str | None = None,
         purpose: str | None = None,
-        provisional: bool | str = False,
     ) -> BrowserGrant:
         """Let a browser store these fields of one new person. Keep the `id` in the session: nobody exists yet.
 
-        `provisional` is as for `deposit`. The claim then also ends the grant.
+        `provisional` is as for `deposit`. The claim then ends the grant. With False, the first write ends it.
         """
-        headers, wait = read_headers(purpose or self._purpose), provisional or None
+        headers = read_headers(purpose or self._purpose)
         return mint(
             self._send,
             self._id,
@@ -597,7 +606,7 @@ class Cloakroom:
             origin=origin,
             ttl=ttl,
             domain=domain,
-            provisional=wait,
+            provisional=provisional,
         )
 
     def mint_update(
@@ -709,10 +718,15 @@ class Cloakroom:
         purpose: str | None,
         after: str | None,
         linearizable: bool,
-        partial_budget: bool | None = None,
+        partial_budget: bool | None,
     ) -> Query:
-        partial = self._partial_budget if partial_budget is None else partial_budget
+        partial = bool(self._partial_budget) if partial_budget is None else partial_budget
         return Query(distinct(fields), form, purpose or self._purpose, after, linearizable, partial, self._actor)
+
+    def _names_query(
+        self, field: str, form: Form | None, purpose: str | None, after: str | None, linearizable: bool
+    ) -> Query:
+        return self._query([field], form, purpose, after, linearizable, self._partial_budget is not False)
 
     def _cached_names(self, ids: list[Id], query: Query, context: Context | None) -> dict[Id, str] | None:
         """Return the page if the cache has all its names. The cache holds only pseudonyms, so the ids need no check."""
@@ -720,9 +734,9 @@ class Cloakroom:
         if not (cache := session.cache) or self._sealing.concerns(query.fields, context):
             return None
         if session.token.is_fixed:
-            return cache.names(ids, query)
+            return cache.names(ids, query.cache_key())
         token = session.token.at_hand()
-        return cache.names(ids, query._replace(token=token)) if session.follows(token) else None
+        return cache.names(ids, query._replace(token=token).cache_key()) if session.follows(token) else None
 
     def _begin_sign_up(self, fields: Fields, key: object, domain: str | None, context: str | None) -> Pseudonym:
         """A node refuses a repeated key with another body, so the key of a corrected form must differ."""

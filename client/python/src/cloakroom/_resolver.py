@@ -31,7 +31,11 @@ class Query(NamedTuple):
     token: str | None = None
     """The caller's token, for the same reason. A fixed token is left out."""
     has_fallback: bool = False
-    """Set only in an outage, so that otherwise `names` and `resolve` share their requests."""
+    """Set only in an outage, so that otherwise `names` and `resolve` can share their requests."""
+
+    def cache_key(self) -> "Query":
+        """What the budget would have refused does not change a value, so `names` and `resolve` share the cache."""
+        return self if self.partial_budget else self._replace(partial_budget=True)
 
 
 @dataclass(repr=False)
@@ -145,7 +149,7 @@ def fetch(
     if cache or not len(ids) == len(asked) <= MAX_IDS:
         field = None
     withheld = set[str]()
-    found: dict[str, Any] = cache.get(ids, query, withheld) if cache else {}
+    found: dict[str, Any] = cache.get(ids, query.cache_key(), withheld) if cache else {}
     fetched = Fetched(found, {}, shared=bool(cache))
     fetched.add_withheld(withheld, query)
     if len(found) == len(ids):
@@ -169,7 +173,7 @@ def fetch(
         if not all(values):
             subjects = {id: fields for id, fields in subjects.items() if fields is not None}
         if cache:
-            cache.keep(subjects, query, begun, answer.withheld)
+            cache.keep(subjects, query.cache_key(), begun, answer.withheld)
         fetched.add_withheld(answer.withheld, query)
         found.update(subjects)
         found.update(dict.fromkeys(body.get("missing", ())))

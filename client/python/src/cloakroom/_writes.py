@@ -56,7 +56,7 @@ class Writes:
             now = time.monotonic()
             writes = [self._overflow, *(self._by_id.get(id, _NONE) for id in call.about)] if call.about else [self._all]
         indexes = {write.index for write in writes if write.until > now}
-        if not indexes or call.headers.get(_CONSISTENCY):
+        if not indexes or call.headers.get(_CONSISTENCY) == "linearizable":
             return send(call)
         index = indexes.pop()
         if index and not indexes and (call.headers.get(_INDEX) or index) == index:

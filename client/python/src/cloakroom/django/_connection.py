@@ -90,6 +90,12 @@ def check_may_write(db: str) -> None:
         )
 
 
+def check_has_purpose() -> None:
+    """Without a purpose, a look-up by address would miss everybody who has objected to anything."""
+    if not client()._purpose:
+        raise ImproperlyConfigured('A look-up by address needs a purpose. Add "purpose" to the setting CLOAKROOM.')
+
+
 def schema() -> dict[str, dict[str, Any]]:
     """Return the live fields of the client's purpose by name, or nothing if the token may not read the schema."""
     return _schema(client(), int(time.monotonic() // 600))
