@@ -151,7 +151,7 @@ class Reader {
       if (answer.subjects) this.#accept(ids, answer, until);
       else this.#fail(answer, Number(response?.headers.get("Retry-After")) * 1000);
     }
-    // A hidden tab shows its title, and runs a timer that repeats only once a minute.
+    // A hidden tab runs a timer that repeats only once a minute.
     setTimeout(() => this.expire(until), until - now());
     tick();
   }
@@ -248,8 +248,6 @@ function readerOf(field) {
 export function attach(view) {
   const reader = readerOf(view.field);
   reader.views.add(view);
-  // The title of the page is always in sight.
-  if (view.element === document.documentElement) reader.near.add(view);
   if (!far.has(view.element)) unmeasured.add(view.element);
   far.set(view.element, (far.get(view.element) ?? new Set()).add(view));
   sight.observe(view.element);

@@ -242,7 +242,8 @@ function label(option) {
 }
 
 /**
- * Writes names into an attribute, or into text where no element can stand: in a title and in SVG.
+ * Writes names into an attribute, or into SVG, where no element can stand. The page's title gets only labels, because the
+ * browser's history and analytics keep it.
  * @param {Attr | Text} node
  * @param {Element | null} owner
  */
@@ -262,9 +263,10 @@ function overwrite(node, owner) {
   if (option && pieces.length === 1) people.set(option, pieces[0].id);
   // A browser compares what the reader types with the start of an option, so no isolate may stand there.
   const mark = option && !pieces[0].before ? (owner.closest("[dir]")?.matches("[dir=rtl]") ? "\u200f" : "\u200e") : "";
+  const named = owner.localName !== "title" || owner instanceof SVGElement;
   const view = {
-    element: !shownBy || shownBy === document.head ? document.documentElement : shownBy,
-    ids: pieces.map(({ id }) => id),
+    element: shownBy ?? owner,
+    ids: named ? pieces.map(({ id }) => id) : [],
     field: FIELD,
     markers: pieces.length,
     listed: !!option && people.has(option),
@@ -275,7 +277,7 @@ function overwrite(node, owner) {
       if (node.nodeValue !== view.written) return;
       view.written = namesHidden
         ? original
-        : pieces.map(({ before, marker, id }, i) => before + stamp(marker, id, i ? "" : mark)).join("") + rest;
+        : pieces.map(({ before, marker, id }, i) => before + stamp(marker, id, i ? "" : mark, named)).join("") + rest;
       if (node.nodeValue === view.written) return;
       node.nodeValue = view.written;
       if (option) sortLater(option);
@@ -292,9 +294,10 @@ function overwrite(node, owner) {
  * @param {string} marker
  * @param {string} id
  * @param {string} mark With a direction mark, the name stands before the isolates, and the mark protects what follows.
+ * @param {boolean} named False gives the label, even if the name is known.
  */
-function stamp(marker, id, mark) {
-  const text = (textOf(id, FIELD) || labelOf(id)) + mark;
+function stamp(marker, id, mark, named) {
+  const text = ((named && textOf(id, FIELD)) || labelOf(id)) + mark;
   let written = stamps.get(marker + text);
   if (!written) {
     const [outside, inside] = mark ? [collapse(text), ""] : ["", collapse(text)];
@@ -310,7 +313,7 @@ function stamp(marker, id, mark) {
 }
 
 /**
- * Collapses white space. `document.title` does that to a name, which withMarkers must still find. And a marker with a last name
+ * Collapses white space. A copy may do that to a name, which withMarkers must still find. And a marker with a last name
  * may contain any amount, which withMarkers would repeat for each isolate in a user's text.
  * @param {string} text
  */

@@ -10,12 +10,12 @@ app.routes["/htmx2.js"] = read("htmx2/dist/htmx.js");
 app.routes["/htmx4.js"] = read("htmx.org/dist/htmx.js", "htmx.org/dist/ext/hx-history-cache.js");
 app.routes["/turbo.js"] = read("@hotwired/turbo/dist/turbo.es2017-umd.js");
 
-/** HTML and JSON escape parts of this name, and `document.title` collapses its spaces. */
+/** HTML and JSON escape parts of this name, and the script collapses its spaces. */
 const NAME = 'Eve  "Zwirn" & <Co>';
 const SHOWN = 'Eve "Zwirn" & <Co>';
 const PLACES = `[document.title, $("#next").title, $("#next").ariaLabel, $("option").label, $("optgroup").label,
   $("text").textContent, shown($("p"))].map((text) => plain(text).replace("  ", " "))`;
-const everywhere = (text) => Array(7).fill(text);
+const everywhere = (one, text) => [one.label, ...Array(6).fill(text)];
 const STORED = "JSON.stringify([{ ...localStorage }, { ...sessionStorage }, history.state])";
 
 /** Serves a task that names somebody, with a link to another page. The header stays while htmx swaps. */
@@ -47,7 +47,7 @@ for (const program in launches) {
       serveTask(library, eve);
       await page.goto(`${origin}/task`);
       await page.evaluate("sessionStorage.clear()");
-      await gives(PLACES, everywhere(SHOWN));
+      await gives(PLACES, everywhere(eve, SHOWN));
       await page.evaluate(`$("#next").click()`);
       await shows("Other", "h1");
       await gives("location.pathname", "/other");
@@ -67,7 +67,7 @@ for (const program in launches) {
         assert.doesNotMatch(stored, /Zwirn/);
         await gives(`plain($("header").title)`, SHOWN);
         await goBack();
-        await gives(PLACES, everywhere(SHOWN));
+        await gives(PLACES, everywhere(eve, SHOWN));
         await page.evaluate("setTimeout(() => history.forward())");
         await shows("Other", "h1");
         assert.doesNotMatch(await page.evaluate(STORED), /Zwirn/);
@@ -75,14 +75,15 @@ for (const program in launches) {
         await call("DELETE", `subjects/${eve.id}`, undefined, "eraser");
         await page.reload();
         await goBack();
-        await gives(PLACES, everywhere(eve.label));
+        await gives(PLACES, everywhere(eve, eve.label));
       });
     }
 
     test("names stay if htmx saves nothing", async () => {
-      serveTask("htmx2", await add(NAME));
+      const eve = await add(NAME);
+      serveTask("htmx2", eve);
       await page.goto(`${origin}/task`);
-      await gives(PLACES, everywhere(SHOWN));
+      await gives(PLACES, everywhere(eve, SHOWN));
       await page.evaluate(`htmx.config.historyCacheSize = 0; $("#next").click()`);
       await shows("Other", "h1");
       await gives(`plain($("header").title)`, SHOWN);
@@ -98,7 +99,7 @@ for (const program in launches) {
         else requestAnimationFrame(look);
       })`);
       await goBack();
-      await gives("globalThis.firstFrame", everywhere(eve.label));
+      await gives("globalThis.firstFrame", everywhere(eve, eve.label));
     });
   });
 }

@@ -80,12 +80,12 @@ for (const program in launches) {
       await shows(["@Ada pushed to Bob/shop (Ada). Thanks, Bob...", "Ada/shop", "opened by Ada today"], "p");
       await gives(
         `[document.title, $("button").title, $("button").ariaLabel, $("svg").textContent, $("optgroup").label, $("option").label].map(plain)`,
-        ["Ada/shop", "Ask Ada", "Ada and Bob", "BobAda", "Team Bob", "Ada"],
+        [`${ada.label}/shop`, "Ask Ada", "Ada and Bob", "BobAda", "Team Bob", "Ada"],
       );
       await gives(`new FormData($("form")).get("who")`, ada.marker);
       await picture("names");
       await page.evaluate(`$("option").firstChild.data = "${bob}"; document.title = "(1) " + document.title`);
-      await gives(`[$("option").label, document.title].map(plain)`, ["Bob", "(1) Ada/shop"]);
+      await gives(`[$("option").label, document.title].map(plain)`, ["Bob", `(1) ${ada.label}/shop`]);
       await page.evaluate(`$("option").textContent = "nobody"`);
       await gives(`$("option").label`, "nobody");
     });
@@ -393,12 +393,28 @@ for (const program in launches) {
       await until(() => page.evaluate(`clock.jump(15), shown($("main"))`), "Eve");
     });
 
-    test("a hidden tab sends nothing, and its title loses the name", async () => {
-      await open("", `<title>${ada}</title>${tag()}`);
-      await gives("plain(document.title)", "Ada");
+    test("the page's title gets the label, also when a script sets it later", async () => {
+      await open(`<b title="${ada}">x</b>`, `<title>${bob}</title>${tag()}`);
+      await gives(attribute("b", "title"), "Ada");
+      await gives("plain(document.title)", bob.label);
+      assert.doesNotMatch(JSON.stringify(await page.evaluate("sent")), new RegExp(bob.id));
+      for (const [script, want] of [
+        [`document.title = "Task of ${ada}"`, `Task of ${ada.label}`],
+        [`document.title = "Copy of " + $("b").title`, `Copy of ${ada.label}`],
+        [`$("title").firstChild.data = "Text of ${ada}"`, `Text of ${ada.label}`],
+        [`$("title").remove(); $("main").insertAdjacentHTML("afterbegin", "<title>${ada}</title>")`, ada.label],
+      ]) {
+        await page.evaluate(script);
+        await gives("plain(document.title)", want);
+      }
+    });
+
+    test("a hidden tab sends nothing, and loses the name", async () => {
+      await open(`<b title="${ada}">x</b>`);
+      await gives(attribute("b", "title"), "Ada");
       await page.evaluate(`void Object.defineProperty(document, "hidden", { value: true })`);
       await pass(29);
-      assert.deepEqual(await page.evaluate("[plain(document.title), sent.length]"), [ada.label, 1]);
+      assert.deepEqual(await page.evaluate(`[plain($("b").title), sent.length]`), [ada.label, 1]);
     });
 
     test("the back button does not show an erased name", async () => {
