@@ -100,11 +100,11 @@ func (s *Server) admit(ctx context.Context, app *Application, a *attempt, c clai
 	case a.NeedsACR && !slices.Contains(strings.Fields(a.ACRValues), c.text("acr")):
 		return nil, s.unmet("unmet_authentication_requirements", "The provider's acr is none of the essential values.")
 	}
-	values, unverified := p.values(c)
-	p.warnAboutName(values, "display_name")
+	nameFields := []string{"display_name"}
 	if s.cfg.Mail != nil {
-		p.warnAboutName(values, s.cfg.Mail.NameField)
+		nameFields = append(nameFields, s.cfg.Mail.NameField)
 	}
+	values, unverified := p.values(c, nameFields)
 	for _, field := range unverified {
 		s.metrics.refusedClaims.WithLabelValues(field).Inc()
 		p.log.Warn("a claim was not stored", "field", field, "error", "it is unverified; for an address, see store_unverified_email")

@@ -96,36 +96,54 @@ func (p *Provider) unverified(c claims, name string) bool {
 		c.isEmail(name) && (c.denies("email_verified") || c.denies("xms_edov") || c.emailUnmarked() && p.AssumeVerified == "false")
 }
 
+// doubts returns why a value of a claim may not admit or identify anybody, or "". An e-mail address needs more for that than
+// for being stored: the provider must say that it is verified.
+func (p *Provider) doubts(c claims, name, value string) string {
+	if p.unverified(c, name) {
+		return "is unverified: verify it at the provider"
+	}
+	namesPerson := name != "sub" && name != p.GroupsClaim // the names of groups can be addresses too
+	isAddress := c.isEmail(name) || namesPerson && addressWithDomain.MatchString(value)
+	isVerifiedEmail := differsOnlyInCase(value, c.text("email")) && !c.emailUnmarked() && !p.unverified(c, "email")
+	if !isAddress || isVerifiedEmail || c.get(name+"_verified") != nil || p.AssumeVerified == "true" {
+		return ""
+	}
+	return "is an unverified address: if people cannot choose their address at the provider, set assume_email_verified: true"
+}
+
 // refusal returns why a person with these claims may not sign in, or "".
 func (p *Provider) refusal(c claims) string {
-	switch claim := p.Admit.Claim; {
-	case p.unverified(c, p.SubjectClaim):
-		return fmt.Sprintf("the subject_claim %s is unverified", p.SubjectClaim)
-	case p.Admit.Word == "anybody":
-	case c.get(claim) == nil:
-		return fmt.Sprintf("the claim %s of admit is missing", claim)
-	case p.unverified(c, claim):
-		return fmt.Sprintf("the claim %s of admit is unverified", claim)
-	case !slices.ContainsFunc(p.Admit.Values, func(value string) bool { return c.has(claim, value) }):
-		return fmt.Sprintf("the claim %s has none of the values of admit", claim)
+	if doubt := p.doubts(c, p.SubjectClaim, c.text(p.SubjectClaim)); doubt != "" {
+		return fmt.Sprintf("the subject_claim %s %s", p.SubjectClaim, doubt)
 	}
-	return ""
+	claim := p.Admit.Claim
+	if p.Admit.Word == "anybody" {
+		return ""
+	}
+	if c.get(claim) == nil {
+		return fmt.Sprintf("the claim %s of admit is missing", claim)
+	}
+	reason := fmt.Sprintf("the claim %s has none of the values of admit", claim)
+	for _, value := range p.Admit.Values {
+		if !c.has(claim, value) {
+			continue
+		}
+		doubt := p.doubts(c, claim, value)
+		if doubt == "" {
+			return ""
+		}
+		reason = fmt.Sprintf("the claim %s of admit %s", claim, doubt)
+	}
+	return reason
 }
 
 // warnAbout logs what an operator should change at the provider.
 func (p *provider) warnAbout(c claims) {
 	if c.emailUnmarked() && p.AssumeVerified == "" && !p.warnedUnmarked.Swap(true) {
-		p.log.Warn("the provider sends neither email_verified nor xms_edov, so its addresses count as verified: set assume_email_verified")
+		p.log.Warn("the provider sends neither email_verified nor xms_edov, so its addresses are stored, but admit and identify nobody: set assume_email_verified")
 	}
 	if c.get(p.GroupsClaim) == nil && c.get("_claim_names."+p.GroupsClaim) != nil {
 		p.log.Warn("a person has too many groups for the ID token, and counts as having none: let the provider send fewer")
-	}
-}
-
-// warnAboutName logs once that a field for names gets an e-mail address, which only the claims for names are checked for.
-func (p *provider) warnAboutName(values client.Fields, field string) {
-	if emailInText.MatchString(values[field].Text()) && !p.warnedName.Swap(true) {
-		p.log.Warn("the gateway stores an e-mail address as the name, so every reader of names sees it: use the claim name in fields", "field", field, "claim", p.Fields[field])
 	}
 }
 
@@ -135,12 +153,17 @@ func (p *Provider) groups(c claims, wanted []string) []string {
 }
 
 // values returns the fields to store, and those that it has left out because an unverified value may be somebody else's.
-func (p *Provider) values(c claims) (fields client.Fields, unverified []string) {
+// nameFields never get an e-mail address, whichever claim fills them.
+func (p *Provider) values(c claims, nameFields []string) (fields client.Fields, unverified []string) {
 	fields = client.Fields{}
 	for field, claim := range p.Fields {
 		text := c.text(claim)
 		isName := field != "email" && slices.Contains([]string{"name", "given_name", "family_name", "nickname"}, claim)
 		trusted := !p.unverified(c, claim) || p.StoreUnverified == "true" && c.isEmail(claim)
+		if !isName && slices.Contains(nameFields, field) && emailInText.MatchString(text) {
+			claim = "name"
+			isName = true
+		}
 		if isName {
 			text, trusted = c.name(claim), !c.denies(claim+"_verified")
 		}
@@ -154,7 +177,10 @@ func (p *Provider) values(c claims) (fields client.Fields, unverified []string) 
 	return fields, unverified
 }
 
-var emailInText = regexp.MustCompile(`\S@\S`)
+var (
+	emailInText       = regexp.MustCompile(`\S@\S`)
+	addressWithDomain = regexp.MustCompile(`\S@\S+\.\S`)
+)
 
 // name returns a claim, or the best substitute if it is "name". It never returns an e-mail address, which fewer people may read.
 func (c claims) name(claim string) string {

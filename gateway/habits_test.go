@@ -38,6 +38,8 @@ const (
 	habitEmail   = "ada@habits.quillfeather.example"
 	admitAll     = "admit: anybody"
 	admitByEmail = "admit: { claim: email, values: [" + habitEmail + "] }"
+
+	nameByUserName = admitAll + ", fields: { display_name: preferred_username }"
 )
 
 var quirksOfProviders = []providerQuirk{
@@ -50,6 +52,13 @@ var quirksOfProviders = []providerQuirk{
 	{name: "Entra marks no address", settings: admitAll + ", subject_claim: oid", token: object{"oid": "subject-oid", "email": "a@entra.example"},
 		want: "a@entra.example []", logs: "neither email_verified nor xms_edov"},
 	{name: "Entra with refusal", settings: admitByEmail + ", assume_email_verified: false", token: object{"email": habitEmail}, want: "access_denied", logs: "unverified"},
+	{name: "Entra admits by an unmarked address", settings: admitByEmail, token: object{"email": habitEmail}, want: "access_denied", logs: "set assume_email_verified: true"},
+	{name: "Entra identifies by an unmarked address", settings: admitAll + ", subject_claim: email", token: object{"email": habitEmail}, want: "access_denied", logs: "set assume_email_verified: true"},
+	{name: "Entra identifies by a user name that is an address", settings: admitAll + ", subject_claim: upn",
+		token: object{"upn": habitEmail, "email": "c@entra.example", "xms_edov": true}, want: "access_denied", logs: "subject_claim upn is an unverified address"},
+	{name: "Entra with a verified copy", settings: admitAll + ", subject_claim: upn", token: object{"upn": "D@entra.example", "email": "d@entra.example", "xms_edov": true}, want: "d@entra.example []"},
+	{name: "Entra is trusted", settings: "admit: { claim: email, values: [e@entra.example] }, subject_claim: email, assume_email_verified: true",
+		token: object{"email": "e@entra.example"}, want: "e@entra.example []"},
 	{name: "Entra with xms_edov false", settings: admitByEmail, token: object{"email": habitEmail, "xms_edov": false}, want: "access_denied", logs: "unverified"},
 	{name: "Entra with xms_edov true", settings: admitAll + ", assume_email_verified: false", token: object{"email": "b@entra.example", "xms_edov": true}, want: "b@entra.example []"},
 	{name: "Entra beyond 200 groups", token: object{"name": "Ada", "_claim_names": object{"groups": "src1"},
@@ -84,6 +93,12 @@ var quirksOfProviders = []providerQuirk{
 	{name: "authentik repeats name in given_name", token: object{"name": habitEmail, "given_name": habitEmail, "nickname": "ada"}, want: "ada []"},
 
 	// These are of no particular provider.
+	{name: "a list of addresses", settings: "admit: { claim: emails, values: [" + habitEmail + "] }", token: object{"emails": []string{habitEmail}}, want: "access_denied", logs: "unverified address"},
+	{name: "a group that is an address", settings: "admit: { claim: groups, values: [staff@habits.example] }", token: object{"name": "Ada", "groups": []string{"staff@habits.example"}}, want: "Ada []"},
+	{name: "a user name as the name", settings: nameByUserName, token: object{"name": "Ada", "preferred_username": "ada"}, want: "ada []"},
+	{name: "an address as the name", settings: nameByUserName, token: object{"name": "Ada", "preferred_username": habitEmail}, want: "Ada []"},
+	{name: "the claim email as the name", settings: admitAll + ", fields: { display_name: email, email: email }",
+		token: object{"email": "name@habits.example", "email_verified": true}, want: "name@habits.example []"},
 	{name: "an unverified subject", settings: admitAll + ", subject_claim: email", token: object{"email": habitEmail, "email_verified": "False"}, want: "access_denied", logs: "subject_claim"},
 	{name: "a copy of an unverified address", settings: admitAll + ", subject_claim: preferred_username",
 		token: object{"preferred_username": habitEmail, "email": habitEmail, "email_verified": false}, want: "access_denied"},

@@ -37,7 +37,6 @@ type provider struct {
 	discovered  atomic.Pointer[discovered]
 
 	warnedUnmarked atomic.Bool
-	warnedName     atomic.Bool
 }
 
 // discovered holds the endpoints and settings from a provider's discovery document.
