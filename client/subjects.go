@@ -224,8 +224,9 @@ func (c *Client) Deposit(ctx context.Context, s Subject) (Deposited, error) {
 	})
 }
 
-// Put creates or replaces the subject s.ID. After [cloakroom.ErrOutcomeUnknown] the write may
-// or may not have happened.
+// Put creates or replaces the subject s.ID. It removes the omitted fields that the grant and [Config.Purpose] cover. So
+// write with [Client.Patch] what you have read with [Query.Fields] or [Query.Purpose]. After [cloakroom.ErrOutcomeUnknown]
+// the write may or may not have happened.
 func (c *Client) Put(ctx context.Context, s Subject) (Deposited, error) {
 	return c.put(ctx, "put subject", s, false)
 }

@@ -130,8 +130,8 @@ paths:
       summary: "Create or replace a subject by its login identity"
       description: |
         Use this if you know people by an identity provider's `iss` and `sub`, and keep no table of pseudonyms. The
-        first call creates the subject. Later calls replace its fields as PUT does: fields that the grant covers and
-        the body leaves out are removed. That is an ordinary write. To erase a field, PATCH it with null.
+        first call creates the subject. Later calls replace its fields as PUT does: fields that the body leaves out
+        are removed, if the grant and the purpose cover them. That is an ordinary write. To erase a field, PATCH it with null.
 
         The answer is the person's pseudonym in the named domain. Each domain gets its own pseudonym for the same
         fields, and only the cluster can link them. 201 means that the pseudonym is new, even if the person is not.
@@ -507,8 +507,8 @@ paths:
       tags: [subjects]
       summary: "Create or replace a subject under the caller's own UUID"
       description: |
-        Fields that the grant covers and the body leaves out are removed, except a field `sign_in` whose only purpose
-        is `sign-in`. That is an ordinary write, so a node may
+        Fields that the body leaves out are removed, if the grant and the purpose cover them. A call without a purpose
+        covers them all. Null removes a granted field of any purpose. That is an ordinary write, so a node may
         serve the old state until its read lease ends. To erase a value, PATCH it with null.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
@@ -1979,7 +1979,7 @@ components:
       maxProperties: 64
       propertyNames: { $ref: "#/components/schemas/Name" }
       additionalProperties: { type: [string, object, array, number, boolean, "null"], additionalProperties: true }
-      description: "Values by field name, at most 64 KiB in total. In a request, null counts as left out. No answer has null."
+      description: "Values by field name, at most 64 KiB in total. In a request, null means no value. No answer has null."
     Changes:
       x-go-type: "map[string]any"
       type: object
@@ -2060,6 +2060,9 @@ components:
         if_absent:
           type: boolean
           description: "Only create. An item whose id has a subject gets the problem `version`."
+        keep_omitted:
+          type: boolean
+          description: "A stored subject keeps the fields that its item leaves out. Nodes of 0.12.0 refuse this member."
         subjects:
           type: array
           minItems: 1

@@ -1760,7 +1760,7 @@ components:
             `metrics`, `events`, `operate`, `access`, `custody`, `audit`, `rights`, `delegate`, `backup` and `schedule-erase`.
             `search` needs the form `plain`.
         fields: { type: array, items: { $ref: "#/components/schemas/Name" } }
-        all_fields: { type: boolean, description: "Includes fields that are declared later." }
+        all_fields: { type: boolean, description: "Includes fields that are declared later. Only reports and erasures get the gateway's field sign_in by it." }
         form: { type: string, enum: [plain, masked] }
         domains: { type: array, items: { $ref: "#/components/schemas/Name" } }
         all_domains: { type: boolean }

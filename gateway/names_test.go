@@ -28,7 +28,7 @@ func TestGatewayResolvesNamesOnlyAsSessionsRulesAndBudgetsAllow(t *testing.T) {
 	g.run("erasing oneself", erasingOneself)
 	g.run("erasing oneself gives no new budget", budgetOutlastsErasure)
 	g.run("a restricted session erases nobody", restrictedSessionErasesNobody)
-	g.run("a put keeps the sign-outs", putKeepsSignOuts)
+	g.run("no round trip undoes a sign-out", roundTripsKeepSignOuts)
 	g.run("a changed session_ttl", changedSessionTTL)
 	g.run("a canary", canaryMarker)
 	g.run("a sealed cluster", gatewayAndSealedCluster)

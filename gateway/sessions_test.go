@@ -26,10 +26,13 @@ func (v *browserUser) storedSignIn() string {
 }
 
 // write sends a request about a person to the node, as another service would.
-func (g *gatewayRig) write(method string, person *browserUser, body string) {
+func (g *gatewayRig) write(tokenFile, method string, person *browserUser, body, purpose string) {
 	g.Helper()
 	r, _ := http.NewRequest(method, fmt.Sprintf("http://%s/v1/subjects/%s", g.Addrs[0], person.id), strings.NewReader(body))
-	r.Header.Set("Authorization", "Bearer "+g.readFile("my shop/officer.token"))
+	r.Header.Set("Authorization", "Bearer "+g.readFile(tokenFile))
+	if purpose != "" {
+		r.Header.Set("Cloakroom-Purpose", purpose)
+	}
 	r.Header.Set("Content-Type", "application/json")
 	if method == "PATCH" {
 		r.Header.Set("If-Match", "*")
@@ -42,7 +45,7 @@ func (g *gatewayRig) write(method string, person *browserUser, body string) {
 
 func budgetOutlastsErasure(g *gatewayRig) {
 	ada, bob, eve := g.visitor("Ada").signIn(), g.visitor("Bob").signIn(), g.visitor("Eve").signIn()
-	g.write("PATCH", eve, `{"fields":{"sign_in":"signed out:"}}`) // as 0.11.0 has stored her
+	g.write("gateway-data/session.token", "PATCH", eve, `{"fields":{"sign_in":"signed out:"}}`, "sign-in") // as 0.11.0 has stored her
 	eve.signInAnew().resolve("display_name", append(invented(4), ada.id)...)
 	first, firstField := eve.id, eve.storedSignIn()
 	g.equal("the erasure", eve.eraseSelf().status, 200)
@@ -75,19 +78,21 @@ func restrictedSessionErasesNobody(g *gatewayRig) {
 	g.equal("signed out, and no longer restricted", []int{copied.eraseSelf().status, thief.eraseSelf().status}, "[403 200]")
 }
 
-func putKeepsSignOuts(g *gatewayRig) {
+func roundTripsKeepSignOuts(g *gatewayRig) {
 	ada, bob := g.visitor("Ada").signIn(), g.visitor("Bob").signIn()
 	stolen := ada.copy()
+	exported := g.Shell("echo " + ada.id.String() + " | cloakroom export - --token-file 'my shop/app.token'")
+	g.equal("an export has the gateway's field", strings.Contains(exported, "sign_in"), false)
 	ada.call("/sign-out", " ", "Origin", shopOrigin)
-	g.write("PUT", ada, `{"fields":{"display_name":"Ada King"}}`)
+	g.write("my shop/officer.token", "PUT", ada, `{"fields":{"display_name":"Ada King"}}`, "")
 	g.equal("a copy of the cookie", stolen.sees(bob.id, "display_name"), 401)
 	g.equal("the other fields", g.visitor("Sam", "support").signIn().sees(ada.id, "display_name email"), "Ada King")
 
-	upuser.WriteText(g.T, g.Home, "people.csv", fmt.Sprintf("id,display_name\n%s,Ada King\n", ada.id))
-	g.contains("an import's warning", g.as("app", "import people.csv --id id 2>&1"), "no values for email. ")
+	upuser.WriteText(g.T, g.Home, "people.csv", fmt.Sprintf("id,display_name,sign_in\n%s,Ada King,signed out:\n", ada.id)) // as 0.12.0 exports her
+	g.contains("an import", g.as("app", "import people.csv --id id --ignore-unknown 2>&1"), "1 deposited")
 	g.equal("the copy after an import", stolen.sees(bob.id, "display_name"), 401)
 
-	g.write("PATCH", bob, `{"fields":{"sign_in":null}}`)
+	g.as("officer", "erase --field sign_in "+bob.id.String())
 	g.equal("a person without the field", bob.sees(ada.id, "display_name"), "Ada King")
 }
 

@@ -359,7 +359,7 @@ func importedPersonSignsIn(g *gatewayRig) {
 	id := g.Shell(fmt.Sprintf(`echo '{"display_name":"Old Quillfeather"}' | cloakroom deposit --issuer %s --subject %s`, g.provider.URL, ada.claims["sub"]))
 	g.equal("the pseudonym", ada.signIn().id, id)
 	g.equal("the name", ada.sees(ada.id, "display_name"), "Ada Quillfeather")
-	g.contains("the field whose retention sign-ins renew", g.as("officer", "get --field sign_in "+id), "signed out:")
+	g.contains("the field whose retention sign-ins renew", g.as("officer", "report --json "+id), "signed out:")
 }
 
 func newGatewayKeys(g *gatewayRig) {

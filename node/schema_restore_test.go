@@ -18,7 +18,7 @@ func (h *testNode) mustPutSchema(epoch int, fields string) int {
 	return epoch
 }
 
-func TestRestoringARetiredFieldRevivesNoErasedReplacedOrExpiredValue(t *testing.T) {
+func TestRestoringARetiredFieldRevivesNoErasedOrExpiredValue(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := startRetentionNode(t)
 		epoch := a.mustPutSchema(1, keptField+","+restoredEmail)
@@ -43,7 +43,7 @@ func TestRestoringARetiredFieldRevivesNoErasedReplacedOrExpiredValue(t *testing.
 		a.advance(2)
 
 		a.mustPutSchema(epoch, keptField+","+restoredEmail)
-		for d, want := range map[deposited]bool{stays: true, erased: false, replaced: false, expires: false} {
+		for d, want := range map[deposited]bool{stays: true, erased: false, replaced: true, expires: false} {
 			if got := strings.Contains(a.callSubject("GET", d, "", "").want(t, 200, "").body, "example.org"); got != want {
 				t.Errorf("a person has an address: got %v, want %v", got, want)
 			}

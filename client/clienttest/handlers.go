@@ -158,8 +158,9 @@ func (s *Server) batch(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	var batch struct {
-		Subjects []deposit `json:"subjects"`
-		IfAbsent bool      `json:"if_absent"`
+		Subjects    []deposit `json:"subjects"`
+		IfAbsent    bool      `json:"if_absent"`
+		KeepOmitted bool      `json:"keep_omitted"`
 	}
 	if !decode(w, r, &batch) {
 		return
@@ -186,7 +187,7 @@ func (s *Server) batch(w http.ResponseWriter, r *http.Request) {
 	if s.replayed(w, key, string(body)) {
 		return
 	}
-	s.remember(w, key, string(body), http.StatusOK, map[string]any{"results": s.storeAll(ids, batch.Subjects, batch.IfAbsent)})
+	s.remember(w, key, string(body), http.StatusOK, map[string]any{"results": s.storeAll(ids, batch.Subjects, batch.IfAbsent, batch.KeepOmitted)})
 }
 
 type result struct {
@@ -196,7 +197,7 @@ type result struct {
 }
 
 // storeAll writes a batch. The caller holds mu.
-func (s *Server) storeAll(ids []cloakroom.Pseudonym, deposits []deposit, ifAbsent bool) []result {
+func (s *Server) storeAll(ids []cloakroom.Pseudonym, deposits []deposit, ifAbsent, keepOmitted bool) []result {
 	results := make([]result, len(ids))
 	for i, id := range ids {
 		if id == (cloakroom.Pseudonym{}) {
@@ -206,6 +207,11 @@ func (s *Server) storeAll(ids []cloakroom.Pseudonym, deposits []deposit, ifAbsen
 		if old := s.subjects[id]; ifAbsent && old != nil && !old.Erased {
 			results[i].Problem = problem(http.StatusPreconditionFailed, "version")
 			continue
+		}
+		if old := s.subjects[id]; keepOmitted && old != nil && len(old.Fields) > 0 {
+			merged := maps.Clone(old.Fields)
+			maps.Copy(merged, deposits[i].Fields)
+			deposits[i].Fields = merged
 		}
 		status, version := s.store(id, &deposits[i])
 		if status == http.StatusConflict {

@@ -12,7 +12,7 @@ const (
 	ChangeBudget = "100000/1h"
 )
 
-// IsField reports whether a field of the schema is the gateway's. A write that replaces a person leaves it.
+// IsField reports whether a field of the schema is the gateway's. "All fields" leaves it out, except in reports and erasures.
 func IsField(name string, purposes []string) bool {
 	return name == Field && slices.Equal(purposes, []string{Purpose})
 }

@@ -60,6 +60,22 @@ func Mask(dst []byte, t fieldtype.Type, value []byte) ([]byte, error) {
 	return dst[from:], nil
 }
 
+// HasMask reports whether value has asterisks where [Mask] puts them. It cannot tell the masks of JSON numbers and
+// booleans from true values.
+func HasMask(t fieldtype.Type, value []byte) bool {
+	switch t {
+	case fieldtype.Email:
+		return bytes.Contains(value, []byte(fullMask+"@"+fullMask))
+	case fieldtype.Phone:
+		return bytes.HasPrefix(value, []byte("+"+fullMask))
+	case fieldtype.Date:
+		return bytes.HasSuffix(value, []byte("-**-**"))
+	case fieldtype.JSON:
+		return bytes.Contains(value, []byte(`"`+fullMask+`"`))
+	}
+	return bytes.HasSuffix(value, []byte(fullMask))
+}
+
 // maskText shows the first character if the value has at least four.
 func maskText(dst, value []byte) []byte {
 	if first := firstShown(value); first > 0 {

@@ -14,6 +14,7 @@ const (
 	bodyOpen        = `{"subjects":[`
 	bodyClose       = `]}`
 	createOnlyClose = `],"if_absent":true}`
+	keepClose       = `],"keep_omitted":true}`
 )
 
 // batch is a request body with the rows that it holds. Its buffers are reused.
@@ -54,12 +55,8 @@ func (b *batch) reset() {
 func (b *batch) rows() int { return len(b.items) + len(b.ties) }
 
 // assemble returns a request body with the given items of b. If they are all of b's items and none was
-// edited, it uses b's own buffer. Otherwise it builds the body in scratch.
-func (b *batch) assemble(items []item, scratch []byte, createOnly bool) (body, newScratch []byte) {
-	end := bodyClose
-	if createOnly {
-		end = createOnlyClose
-	}
+// edited, it uses b's own buffer. Otherwise it builds the body in scratch. end closes the body.
+func (b *batch) assemble(items []item, scratch []byte, end string) (body, newScratch []byte) {
 	if len(items) == len(b.items) && !b.edited {
 		return append(b.body, end...), scratch
 	}

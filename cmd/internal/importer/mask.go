@@ -10,7 +10,6 @@ import (
 	"cloakroom/cmd/internal/rows"
 )
 
-// These reasons propose no flag, because --id without --update deletes a value that is left out.
 const (
 	reasonMask         = "is a mask, and not the true value: use an export that is not masked"
 	reasonMaskReplaces = "is a mask, which would replace the stored value: use an export that is not masked"
@@ -36,7 +35,7 @@ func (imp *Importer) findMask() (found bool) {
 }
 
 // guardMasks keeps the masks of a row from replacing stored values. In an update they become bad values.
-// A deposit replaces the whole person, so there it marks the item for [Importer.rejectMasked].
+// A deposit may be for a new person, so there it marks the item for [Importer.rejectMasked].
 func (imp *Importer) guardMasks(row *rows.Row, entry *item) {
 	if imp.cfg.Update == nil {
 		imp.warnOfMasks(row)

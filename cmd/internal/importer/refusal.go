@@ -123,6 +123,9 @@ func (s *sender) dropValues(b *batch, entry *item, faults []client.Fault) bool {
 // refuseItem rejects an item that failed while its batch succeeded. The item's error names no field,
 // so the column of a duplicate value is known only if the item has exactly one unique field.
 func (s *sender) refuseItem(entry *item, problem error) error {
+	if s.cannotKeep && errors.Is(problem, cloakroom.ErrVersion) {
+		return s.refuse(entry, "", "the person is stored, and a node of 0.12.0 would delete their other fields: import this row with --update")
+	}
 	if !errors.Is(problem, cloakroom.ErrValueTaken) {
 		return s.refuse(entry, "", printable(reasonOf(problem)))
 	}

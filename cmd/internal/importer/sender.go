@@ -30,6 +30,8 @@ type sender struct {
 	scratch []byte
 	size    int    // bytes of the last body
 	out     []byte // rows of the map
+
+	cannotKeep bool // a node of 0.12.0 has refused "keep_omitted", so the sender only creates people
 }
 
 // deliver sends a batch until every row is deposited or rejected. After any other error it stops the
@@ -69,17 +71,38 @@ func (s *sender) send(ctx context.Context, b *batch, items []item) error {
 		return err
 	}
 	var body []byte
-	// A pseudonym from the map or from an earlier seed may belong to a stored person, who must not be
-	// replaced. For a new pseudonym, "if_absent" saves the node from reading old values and from
-	// listing the other fields for removal.
-	createOnly := s.imp.cfg.Journal != nil
-	body, s.scratch = b.assemble(items, s.scratch, createOnly)
+	end := s.bodyEnd()
+	body, s.scratch = b.assemble(items, s.scratch, end)
 	s.size = len(body)
 	err = s.post(s.withDrawn(ctx, items), key, body, b, items)
 	if err == nil || slices.ContainsFunc(items, func(entry item) bool { return entry.settled }) {
 		return err
 	}
+	if end == keepClose && isUnknownMember(err) {
+		s.cannotKeep = true
+		return s.send(ctx, b, items)
+	}
 	return s.handleRefusal(ctx, b, items, err)
+}
+
+// bodyEnd returns the end of a body, which says what happens to a stored person.
+func (s *sender) bodyEnd() string {
+	switch {
+	case s.imp.cfg.Journal != nil || s.cannotKeep:
+		// A pseudonym from the map or from an earlier seed may belong to a stored person, who must not be
+		// replaced. For a new pseudonym, "if_absent" saves the node from reading old values and from
+		// listing the other fields for removal.
+		return createOnlyClose
+	case s.imp.mayReplace():
+		return keepClose
+	}
+	return bodyClose
+}
+
+// isUnknownMember reports whether a node has refused a member of the body itself, and not of an item.
+func isUnknownMember(err error) bool {
+	p, refused := errors.AsType[*client.Problem](err)
+	return refused && strings.HasPrefix(p.Detail, "unknown member")
 }
 
 // withDrawn returns the context for sending items. It says since when their people can exist, unless a pseudonym may

@@ -25,8 +25,9 @@ type decoder struct {
 	ttls   []FieldTTL
 	seen   []uint16 // hash table with which distinct finds repeated ids
 
-	partial  partial
-	ifAbsent bool // the member "if_absent" of a batch
+	partial     partial
+	ifAbsent    bool // the member "if_absent" of a batch
+	keepOmitted bool // its member "keep_omitted"
 }
 
 // resolve decodes {"ids":[…],"fields":[…],"form"?,"purpose"?,"partial"?,"partial_budget"?} into q,
@@ -304,18 +305,25 @@ func (d *decoder) subject(out *Deposit, source *Source, batch bool) error {
 	return fits(out.Fields)
 }
 
-// dropNulls leaves out the fields that are null, and their times to live. Outside a
+// dropNulls moves the fields that are null to out.Nulls, and leaves out their times to live. Outside a
 // patch, null means "no value".
 func dropNulls(out *Deposit) {
-	isNull := func(f FieldValue) bool { return f.Kind == Null }
-	out.HasNulls = slices.ContainsFunc(out.Fields, isNull)
-	if !out.HasNulls {
+	kept := 0
+	for i, f := range out.Fields {
+		if f.Kind != Null {
+			out.Fields[i] = out.Fields[kept]
+			out.Fields[kept] = f
+			kept++
+		}
+	}
+	if kept == len(out.Fields) {
 		return
 	}
+	out.Nulls = out.Fields[kept:]
+	out.Fields = out.Fields[:kept:kept]
 	out.TTLs = slices.DeleteFunc(out.TTLs, func(t FieldTTL) bool {
-		return slices.ContainsFunc(out.Fields, func(f FieldValue) bool { return isNull(f) && string(f.Name) == string(t.Name) })
+		return slices.ContainsFunc(out.Nulls, func(f FieldValue) bool { return string(f.Name) == string(t.Name) })
 	})
-	out.Fields = slices.DeleteFunc(out.Fields, isNull)
 }
 
 // fits returns an error if the values of a subject are too large in total.
@@ -405,15 +413,20 @@ func (d *decoder) patch(body []byte, out *Deposit) error {
 	return err
 }
 
-// batch decodes {"subjects":[…],"if_absent"?}. The second member goes to d.ifAbsent.
+// batch decodes {"subjects":[…],"if_absent"?,"keep_omitted"?}. The optional members go to d.
 func (d *decoder) batch(body []byte) ([]Deposit, error) {
 	d.Reset(body)
 	d.fields, d.ttls = d.fields[:0], d.ttls[:0]
 	d.ifAbsent = false
+	d.keepOmitted = false
 	var items []Deposit
 	err := d.Object("an object", func(name []byte) (err error) {
 		if string(name) == "if_absent" {
 			d.ifAbsent, err = d.boolean()
+			return err
+		}
+		if string(name) == "keep_omitted" {
+			d.keepOmitted, err = d.boolean()
 			return err
 		}
 		if string(name) != "subjects" {

@@ -143,6 +143,8 @@ type Request struct {
 	// IfAbsent is "If-None-Match: *" on a Put or an Upsert, or "if_absent" in a batch. If the subject exists, the
 	// service writes nothing and returns [cloakroom.ErrVersion].
 	IfAbsent bool
+	// KeepOmitted is "keep_omitted" in a batch. A stored subject keeps the fields that its item omits.
+	KeepOmitted bool
 	// BlockSource makes Erase and ScheduleErasure also block the sources of the subject.
 	BlockSource bool
 	// TakeBack makes CancelErasure also take the subject's sources back.
@@ -215,7 +217,7 @@ type Deposit struct {
 	// From is a provisional subject that has the values of a patch, and loses them after the write. It may be zero.
 	From cloakroom.Pseudonym
 
-	HasNulls bool // fields that were null have been left out of Fields; never in a patch
+	Nulls []FieldValue // the fields that were null, and have been left out of Fields; never in a patch
 }
 
 // FieldTTL says how long one field is kept. The name is the caller's text.

@@ -116,6 +116,7 @@ func handleDepositBatch(x *exchange) error {
 	}
 	x.shrinkTurn(workBytes)
 	x.req.IfAbsent = x.decoder.ifAbsent
+	x.req.KeepOmitted = x.decoder.keepOmitted
 	results := make([]Deposited, len(items))
 	defer clear(results)
 	if err := x.server.service.DepositBatch(x.ctx, &x.req, items, results); err != nil {

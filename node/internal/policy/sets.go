@@ -135,6 +135,14 @@ func UnknownPurpose() Purpose { return Purpose{number: unknownPurpose} }
 // Named reports whether the caller named a purpose, known or not.
 func (p Purpose) Named() bool { return p.number != 0 }
 
+// Covered returns those of the fields that the schema declares for p. A call without a purpose covers them all.
+func (p Purpose) Covered(fields Fields) Fields {
+	if !p.Named() {
+		return fields
+	}
+	return fields.And(p.fields)
+}
+
 // Purposes is a set of purposes by number.
 type Purposes uint64
 

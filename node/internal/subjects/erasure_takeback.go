@@ -82,8 +82,9 @@ func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.
 	if err != nil {
 		return allowed, err
 	}
+	erased := outdated.And(c.ForRights().Grant.Fields)
 	for _, number := range c.Rules.Declared {
-		if outdated.Has(number) && c.Grant.Fields.Has(number) {
+		if erased.Has(number) {
 			allowed.erases = append(allowed.erases, c.Rules.ByNumber[number].Name)
 		}
 	}

@@ -175,7 +175,8 @@ func (r *read) request(q *api.Query, action policy.Action) (policy.Request, erro
 		want.Fields = policy.NewFields(f.Number)
 		want.Required = policy.NewFields(f.Number)
 	} else if len(q.Fields) == 0 {
-		want.Fields = policy.NewFields(rules.Live...)
+		unnamed := rules.SignIn.Without(r.caller.Grant.Fields) // "all fields" leaves it out, so it is not withheld
+		want.Fields = policy.NewFields(rules.Live...).Without(unnamed)
 	}
 	for _, name := range r.scope.also {
 		f := rules.Field(name)
@@ -210,6 +211,9 @@ func (r *read) request(q *api.Query, action policy.Action) (policy.Request, erro
 
 // decideRead authorizes a read under the rules of its caller.
 func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action policy.Action) error {
+	if r.scope.report {
+		r.caller = r.caller.ForRights()
+	}
 	c := r.caller
 	// Clear what an earlier attempt has set.
 	r.entry.Purpose = ""

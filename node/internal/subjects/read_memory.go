@@ -63,6 +63,7 @@ type readScope struct {
 	also   [][]byte // more such fields
 	domain []byte   // name of the domain, for an action that names one
 	hidden bool     // see [api.Search.Hidden]
+	report bool     // the read is for a report; see [access.Caller.ForRights]
 
 	bodyGone bool // the read has waited for its turn, and what pointed into the request's body is invalid
 }

@@ -49,6 +49,7 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	}
 	rd := r.s.reads.get()
 	defer r.s.reads.put(rd)
+	rd.scope.report = true
 	if err := r.s.authorizeRead(ctx, rd, req, &api.Query{}, policy.Read); err != nil {
 		return err
 	}

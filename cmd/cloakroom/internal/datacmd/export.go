@@ -20,6 +20,7 @@ import (
 	"cloakroom/cmd/internal/exporter"
 	"cloakroom/internal/charset"
 	"cloakroom/internal/fieldtype"
+	"cloakroom/internal/signin"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
 )
@@ -161,8 +162,8 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	summary.Ciphertext, summary.Unopened = closed.noted, closed.failed
 	warnOfWithheld(notes, summary.Withheld)
 	summary.Masked = summary.signs.masked()
-	if summary.Masked || len(summary.Withheld) > 0 {
-		fmt.Fprintln(notes, "warning: the export has masked or withheld values. Importing it can lose the true ones.")
+	if summary.Masked {
+		fmt.Fprintln(notes, "warning: the export has masked values. Importing it can lose the true ones.")
 	}
 	if err == nil && summary.Exported > 0 && len(empty) > 0 {
 		fmt.Fprintf(notes, "warning: empty for everybody: %s. Either nobody has a value, or your grant or purpose does not cover the field.\n", strings.Join(slices.Sorted(maps.Keys(empty)), ", "))
@@ -279,8 +280,10 @@ func (f *exportFlags) config(schema []client.SchemaField) (exporter.Config, erro
 			cfg.Query.Fields = append(cfg.Query.Fields, name)
 		}
 	}
-	if cfg.Query.Fields == nil {
-		cfg.Query.Fields = all
+	for _, field := range schema {
+		if len(f.query.Fields) == 0 && !signin.IsField(field.Name, field.Purposes) {
+			cfg.Query.Fields = append(cfg.Query.Fields, field.Name)
+		}
 	}
 	return cfg, f.keys.checkNames(schema)
 }

@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -20,7 +19,6 @@ import (
 	"cloakroom/cmd/internal/importer"
 	"cloakroom/cmd/internal/rows"
 	"cloakroom/internal/fieldtype"
-	"cloakroom/internal/signin"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/values"
@@ -44,13 +42,12 @@ the map. Keep both files, and keep them secret. Never save the map from a spread
 which changes keys such as 00017. After a loss, the same command with --restore puts
 people back under the pseudonyms of the map.
 
-With --id COLUMN that column supplies the pseudonyms, and existing subjects are
-replaced: they lose the fields that your grant covers and the file lacks. Without --key
-or --id, the server generates pseudonyms, and line,pseudonym goes to --out or standard
-output. A second run then deposits every row again.
+With --id COLUMN that column supplies the pseudonyms. A missing person is created. Of a
+stored person, only the cells that have a value change, which counts against a change
+budget. With --update too, nobody is created, and the token needs the action update.
 
-With --id and --update, only the file's columns change, and nobody is created. An empty
-cell changes nothing. That needs the action update, and counts against a change budget.
+Without --key or --id, the server generates pseudonyms, and line,pseudonym goes to --out
+or standard output. A second run then deposits every row again.
 
 A column fills the field of the same name, whatever its case, spaces and
 underscores. An empty cell is no value. --field names other columns:
@@ -133,8 +130,6 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	if f.update {
 		cfg.Update = nodes[0].Change
 		warnOfChangeBudget(env.Err, file)
-	} else if f.id != "" {
-		warnOfAbsentFields(env.Err, file, fields)
 	}
 	report, err := newRejects(f.rejects)
 	if err != nil {
@@ -164,26 +159,6 @@ func warnOfChangeBudget(w io.Writer, file *rows.File) {
 	if people > budget {
 		fmt.Fprintf(w, "warning: the file changes more than %d people, the default hourly change budget. With the application's token, the import would stop there, "+
 			"and customers could not save their own edits. Unless you have done so, give it its own token: `cloakroom principals create NAME --like app --change-budget PEOPLE/24h`.\n", budget)
-	}
-}
-
-// warnOfAbsentFields names the fields that an import with --id deletes from everybody whom it replaces.
-func warnOfAbsentFields(w io.Writer, file *rows.File, schema []client.SchemaField) {
-	filled := map[int]bool{}
-	_ = file.Preview(func(row *rows.Row) bool { // the import reports a read error when it gets there
-		for _, cell := range row.Cells {
-			filled[cell.Field] = true
-		}
-		return len(filled) < len(schema)
-	})
-	var absent []string
-	for i, field := range schema {
-		if !filled[i] && !signin.IsField(field.Name, field.Purposes) {
-			absent = append(absent, field.Name)
-		}
-	}
-	if len(absent) > 0 && len(filled) > 0 { // a file without any values only links sources to people
-		fmt.Fprintf(w, "warning: the file has no values for %s. --id replaces people, so they lose those of these fields that your grant covers, in all domains. --update keeps them.\n", strings.Join(absent, ", "))
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"cloakroom/cmd/internal/rows"
 	"cloakroom/internal/charset"
 	"cloakroom/internal/fieldtype"
+	"cloakroom/internal/signin"
 	"cloakroom/internal/values"
 )
 
@@ -52,7 +53,7 @@ func (f *importFlags) add(c *cobra.Command) {
 	flags := c.Flags()
 	flags.StringVar(&f.key, "key", "", "column with a unique key for each row; needs --out")
 	flags.StringVar(&f.id, "id", "", "column with the pseudonym of a row")
-	flags.BoolVar(&f.update, "update", false, "with --id: change only the fields that a row has a value for, and create nobody")
+	flags.BoolVar(&f.update, "update", false, "with --id: change stored people, and create nobody")
 	flags.StringVar(&f.out, "out", "", "file for the pseudonyms, created with mode 0600")
 	f.columns = fieldFlag{}
 	flags.Var(&f.columns, "field", "FIELD=COLUMN: the column that fills a field; may be given several times")
@@ -134,7 +135,7 @@ func sameFile(a, b string) bool {
 // rowsConfig returns the configuration for reading the import file.
 func (f *importFlags) rowsConfig(path string, fields []client.SchemaField) rows.Config {
 	cfg := rows.Config{
-		Columns: f.columns, Key: f.key + f.id, Subject: f.subject, Context: f.keys.contextColumn, IgnoreUnknown: f.ignoreUnknown, Null: f.null,
+		Columns: maps.Clone(f.columns), Key: f.key + f.id, Subject: f.subject, Context: f.keys.contextColumn, IgnoreUnknown: f.ignoreUnknown, Null: f.null,
 		Format: importFormats[f.format], Encoding: charset.Named(f.encoding), Backslash: backslashes[f.backslash], Sheet: f.sheet, List: f.list,
 	}
 	cfg.KeyIsID = f.id != ""
@@ -145,6 +146,9 @@ func (f *importFlags) rowsConfig(path string, fields []client.SchemaField) rows.
 		cfg.Comma = f.delimiter[0]
 	}
 	for _, field := range fields {
+		if _, named := cfg.Columns[field.Name]; !named && signin.IsField(field.Name, field.Purposes) {
+			cfg.Columns[field.Name] = "" // an export of 0.12.0 has this column, and its old sign-outs must not come back
+		}
 		cfg.Fields = append(cfg.Fields, field.Name)
 		cfg.JSON = append(cfg.JSON, field.Type == string(fieldtype.JSON))
 		cfg.Types = append(cfg.Types, fieldtype.Type(field.Type))

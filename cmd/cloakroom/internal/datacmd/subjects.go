@@ -53,9 +53,10 @@ created or replaced under that identity provider's identifier for the person, wh
 read from --subject-file. --subject takes the identifier directly, but every user of
 this machine can then see it. A person has a different pseudonym in each --domain.
 
-All domains share a person's values. Replacing deletes every field that your grant
-covers and that you leave out, in all domains. To give a known person a pseudonym in
-a further domain, use --issuer with --keep-existing, which replaces no value.
+All domains share a person's values. Replacing deletes the fields that you leave out, in
+all domains, if your grant and --purpose cover them. Without --purpose, the grant alone
+decides. To give a known person a pseudonym in a further domain, use --issuer with
+--keep-existing, which replaces no value.
 
 A sealed field needs --public-key FIELD=FILE for each reader, and with --issuer also
 a --context, which readers must give too.

@@ -46,7 +46,7 @@ func (c *Caller) Name() string { return c.Principal }
 
 // grantOf compiles a grant. A purpose that no field declares any more becomes unusedPurpose. Dropping it could
 // leave an empty set, which allows every purpose.
-func grantOf(g *directory.Grant, purposes map[string]int) policy.Grant {
+func (r *Rules) grantOf(g *directory.Grant, purposes map[string]int) policy.Grant {
 	grant := policy.Grant{
 		Actions: actions.NewSet(g.Actions...),
 		Fields:  policy.NewFields(g.Fields...),
@@ -54,7 +54,7 @@ func grantOf(g *directory.Grant, purposes map[string]int) policy.Grant {
 		Expires: g.Expires, RequireActor: g.RequireActor,
 	}
 	if g.AllFields {
-		grant.Fields = policy.AllFields()
+		grant.Fields = grant.Fields.Or(policy.AllFields().Without(r.SignIn))
 	}
 	if g.AllDomains {
 		grant.Domains = policy.AllDomains()
@@ -196,6 +196,21 @@ func (c *Caller) ForRemoval() *Caller {
 	remover, update := *c, actions.NewSet(policy.Update)
 	remover.Grant.Actions, remover.withheld = c.Grant.Actions|update, c.withheld&^update
 	return &remover
+}
+
+// ForRights returns the caller for a report or an erasure. There, a grant for all fields also covers the gateway's field.
+func (c *Caller) ForRights() *Caller {
+	if !c.stored.AllFields {
+		return c
+	}
+	widened := *c
+	widened.Grant.Fields = c.Grant.Fields.Or(c.Rules.SignIn)
+	return &widened
+}
+
+// ReadsOnlyMasks reports whether the principal can read values, but only in masked form.
+func (c *Caller) ReadsOnlyMasks() bool {
+	return c.stored.Form == directory.FormMasked && c.stored.ReadsValues()
 }
 
 // HasEnded reports whether the browser grant g, which c has minted, is permanently invalid; see [directory.Minting].

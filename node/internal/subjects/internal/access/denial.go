@@ -56,6 +56,9 @@ func (r *Rules) lacks(p *directory.Principal, action policy.Action, d policy.Den
 	case policy.NoIssuer:
 		return "the grant lacks this issuer, which must match letter by letter; it has " + JoinNames(g.Issuers)
 	case policy.NoField:
+		if g.AllFields && d.Fields == r.SignIn {
+			return "a grant for all fields leaves out sign_in, which holds the gateway's sign-outs: leave that field out of the call"
+		}
 		return NotForFields(action, JoinNames(r.Names(d.Fields)))
 	case policy.NotForPurpose:
 		return "name another purpose: the schema does not declare " + r.fieldList(d.Fields) + " for this one"

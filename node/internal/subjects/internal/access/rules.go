@@ -29,7 +29,7 @@ type Rules struct {
 	Retired   []*Field
 	Indexed   []search.Field // the live fields that have a search index
 	Unique    []*Field
-	KeptByPut policy.Fields // the fields that a put leaves alone unless it names them
+	SignIn    policy.Fields // the gateway's field, which a grant covers only by name
 	MaxBytes  int           // size limit of the values of all live fields together
 }
 
@@ -64,7 +64,7 @@ func compile(view *directory.View) *Rules {
 			r.Indexed = append(r.Indexed, f.SearchField(f.Search == directory.Partial))
 		}
 		if signin.IsField(f.Name, f.Purposes) {
-			r.KeptByPut.Add(f.Number)
+			r.SignIn.Add(f.Number)
 		}
 		if f.Unique {
 			r.Unique = append(r.Unique, f)
@@ -81,7 +81,7 @@ func compile(view *directory.View) *Rules {
 	}
 	for _, p := range view.Principals {
 		if p.Live() {
-			c := &Caller{Principal: p.Name, stored: &p.Grant, Credential: p.Credential, Grant: grantOf(&p.Grant, numbers), Rules: r}
+			c := &Caller{Principal: p.Name, stored: &p.Grant, Credential: p.Credential, Grant: r.grantOf(&p.Grant, numbers), Rules: r}
 			c.mintedFrom = max(p.Minting.From, view.Minting.From)
 			c.applyStrict(view, p)
 			if view.AwaitsAcceptance() {

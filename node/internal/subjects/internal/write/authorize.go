@@ -38,6 +38,8 @@ func (w *write) authorize() (err error) {
 func (w *write) authorizeItems() error {
 	purpose, _ := w.rules.Purpose(w.req.Purpose)
 	now := w.Now().Unix()
+	granted := w.caller.Grant.Fields.And(policy.NewFields(w.rules.Live...))
+	replaced := w.replacedFields(granted, purpose)
 	for i := range w.items {
 		domain, known := w.rules.Domain(w.items[i].Domain)
 		if !known {
@@ -54,13 +56,39 @@ func (w *write) authorizeItems() error {
 		if w.Action == policy.Update && onlyNulls(w.items[i].Fields) {
 			caller = caller.ForRemoval()
 		}
+		if w.Receipt {
+			caller = caller.ForRights()
+		}
 		if _, err := caller.Authorize(&w.entry, &request, now); err != nil {
 			return err
 		}
+		w.drafts[i].dropped = replaced.Or(w.nullFields(i).And(granted)).Without(request.Fields)
 		w.drafts[i].domain = domain
 		w.drafts[i].command.Domain = domain
 	}
 	return nil
+}
+
+// replacedFields returns those of the granted fields that a put removes if it omits them. They are the fields that a read
+// with the same grant and purpose shows, so a caller who sends a person back loses no value that it has not seen.
+func (w *write) replacedFields(granted policy.Fields, purpose policy.Purpose) policy.Fields {
+	switch {
+	case w.req.KeepOmitted:
+		return policy.Fields{}
+	case w.caller.Browser != nil: // a sign-up form has an input for each of its fields, and omits the empty ones
+		return granted
+	}
+	return purpose.Covered(granted)
+}
+
+// nullFields returns the live fields for which item i of a put has null.
+func (w *write) nullFields(i int) (fields policy.Fields) {
+	for _, v := range w.items[i].Nulls {
+		if f := w.rules.Field(v.Name); f != nil {
+			fields.Add(f.Number)
+		}
+	}
+	return fields
 }
 
 // onlyNulls reports whether every value is null.

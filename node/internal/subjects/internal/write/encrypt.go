@@ -31,12 +31,6 @@ func (w *write) encrypt() (err error) {
 // draftItems drafts every command and allocates its list of fields. It returns a buffer for all encrypted
 // records, so that encryption allocates nothing: inside securemem.Do, growing a list of three fields took 1.5 µs.
 func (w *write) draftItems() (memory []byte) {
-	granted := 0
-	for _, number := range w.rules.Declared {
-		if w.caller.Grant.Fields.Has(number) {
-			granted++
-		}
-	}
 	var times [cloakroom.MaxShards]time.Time
 	var totalBytes, totalFields int
 	for i := range w.drafts {
@@ -45,29 +39,29 @@ func (w *write) draftItems() (memory []byte) {
 			times[d.shard] = w.timeOf(d.shard)
 		}
 		w.draft(i, times[d.shard])
-		if d.replacesAll && granted < len(w.rules.Declared) {
-			// The fields outside the grant keep their expiry, and the subject lives as long as its last field.
+		if d.replacesAll && d.maxFields() < len(w.rules.Declared) {
+			// The fields that the put leaves alone keep their expiry, and the subject lives as long as its last field.
 			d.command.Flags |= command.LaterExpiry
 		}
 		if d.replacesAll && w.caller.OnlySchedules() {
 			d.command.Flags |= command.LaterExpiry // a short ttl must not make the person expire early
 		}
 		totalBytes += d.bytes
-		totalFields += d.maxFields(granted)
+		totalFields += d.maxFields()
 	}
 	fields := resize(&w.space.fields, totalFields)
 	for i := range w.drafts {
-		n := w.drafts[i].maxFields(granted)
+		n := w.drafts[i].maxFields()
 		w.drafts[i].command.Fields = fields[:0:n]
 		fields = fields[n:]
 	}
 	return resize(&w.space.encrypted, totalBytes)[:0:totalBytes]
 }
 
-// maxFields returns how many fields d's command can write or remove. granted is the number of fields in the grant.
-func (d *draft) maxFields(granted int) int {
+// maxFields returns how many fields d's command can write or remove.
+func (d *draft) maxFields() int {
 	if d.replacesAll {
-		return granted
+		return len(d.values) + d.dropped.Len()
 	}
 	return len(d.values)
 }
@@ -232,7 +226,6 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 	c.Subject = subject
 	c.Fields = c.Fields[:0]
 	d.cleared = policy.Fields{}
-	var written policy.Fields
 	adds := w.person != nil && w.person.now.Lives // a login adds only the fields that the person lacks
 	for j := range item.Fields {
 		v := &item.Fields[j]
@@ -240,7 +233,6 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 		if adds && w.person.now.Has.Has(f.Number) {
 			continue
 		}
-		written.Add(f.Number)
 		token, err := tokenOf(f.Number)
 		if err != nil {
 			return memory, err
@@ -263,7 +255,7 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 	}
 	if d.replacesAll && !adds {
 		for _, number := range w.rules.Declared {
-			if written.Has(number) || !w.putClears(number) {
+			if !d.dropped.Has(number) {
 				continue
 			}
 			token, err := tokenOf(number)
@@ -281,11 +273,6 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 	}
 	c.SortFields()
 	return memory, nil
-}
-
-// putClears reports whether a put removes the value of a field that it does not name.
-func (w *write) putClears(number cloakroom.FieldNumber) bool {
-	return w.caller.Grant.Fields.Has(number) && !w.rules.KeptByPut.Has(number)
 }
 
 // draftSecondary adapts the put of item i if its id is a secondary pseudonym. The records stay in the target's domain.

@@ -70,7 +70,7 @@ func (w *write) effect(i int) (kept policy.Fields, added int) {
 		if named.Has(number) {
 			continue
 		}
-		if adds || w.Action == policy.Update || !w.putClears(number) {
+		if adds || w.Action == policy.Update || !w.drafts[i].dropped.Has(number) {
 			kept.Add(number)
 		}
 	}

@@ -115,7 +115,8 @@ type draft struct {
 	changes     bool          // the item counts against a change budget
 	effect      string        // for the audit entry of its success
 	origin      origin        // the same
-	replacesAll bool          // the command removes the granted fields that it does not write
+	replacesAll bool          // the command is a put that may replace a stored subject
+	dropped     policy.Fields // the fields without a value that such a put removes; the request alone decides them
 	cleared     policy.Fields // the fields that the command removes
 
 	foundNoRecord bool // the shard had no record under the pseudonym, not even an expired one

@@ -21,6 +21,7 @@ const (
 	reasonKind       = "has the wrong JSON type"
 	reasonNoFields   = "has no fields"
 	reasonOnlyNulls  = "has no fields other than null ones: a person needs at least one value"
+	reasonMask       = "is a mask, which would replace the true value: send only the changed fields, with PATCH"
 	reasonTooLarge   = "is over 64 KiB in all"
 	reasonTTLLong    = "is kept by the schema for less than ttl"
 	reasonTTLPast    = "has a ttl that is over already"
@@ -102,8 +103,8 @@ func (w *write) checkItem(i int, faults cloakroom.Faults) cloakroom.Faults {
 		broken bool
 		reason string
 	}{
-		{len(item.Fields) == 0 && !item.HasNulls, reasonNoFields},
-		{len(item.Fields) == 0 && item.HasNulls && !w.KeepValues, reasonOnlyNulls},
+		{len(item.Fields) == 0 && len(item.Nulls) == 0, reasonNoFields},
+		{len(item.Fields) == 0 && len(item.Nulls) > 0 && !w.KeepValues, reasonOnlyNulls},
 		{total > cloakroom.MaxSubjectBytes, reasonTooLarge},
 		{item.HasTTL && item.TTL < time.Second, reasonTTLPast},
 		{item.HasTTL && item.TTL > api.MaxTTL, reasonTTLCentury},
@@ -124,6 +125,8 @@ func (w *write) checkValue(item *api.Deposit, f *access.Field, v *api.FieldValue
 		return ""
 	case f.Type != fieldtype.JSON && v.Kind != api.String:
 		return reasonKind
+	case w.caller.ReadsOnlyMasks() && w.mayOverwrite(item) && record.HasMask(f.RecordType, v.Value):
+		return reasonMask
 	}
 	if reason := checkTTL(item, f); reason != "" {
 		return reason
@@ -137,6 +140,14 @@ func (w *write) checkValue(item *api.Deposit, f *access.Field, v *api.FieldValue
 			" with its area code, or + and the country code"
 	}
 	return err.Error()
+}
+
+// mayOverwrite reports whether the request lets an item replace stored values, whether there are any or not.
+func (w *write) mayOverwrite(item *api.Deposit) bool {
+	if w.req.IfAbsent || w.KeepValues {
+		return false
+	}
+	return item.HasID || w.Source != nil
 }
 
 // checkTTL returns the reason why a field's ttl is invalid, or "". If the item has one ttl for all fields,
