@@ -187,6 +187,9 @@ func (c *siteChecks) checkNames(t *testing.T) {
 		if req.Header.Get("Cloakroom-Page") != "true" || req.Header.Get("Cloakroom-Index") != "the-index" || req.Header.Get("Upgrade") != "" {
 			t.Errorf("a page lacks a header, or asks for an upgrade")
 		}
+		if !strings.Contains(string(body), `"partial_budget":true`) {
+			t.Error("a page lacks partial_budget, so a used-up budget would cost it every name")
+		}
 		fmt.Fprintf(w, `{"subjects":{"%.36s":{"display_name":"First"}}}`, rest)
 	})
 	ids = manyPseudonyms(2500)
