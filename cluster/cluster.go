@@ -311,6 +311,7 @@ func (c *Cluster) shutdown(crash bool) error {
 	defer close(c.done)
 	c.busy.Wait()
 	c.running.Wait()
+	c.reader.shared.close()
 	var shards []*groups.Shard
 	if table := c.groups.Shards.Load(); table != nil {
 		shards = *table

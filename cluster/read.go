@@ -26,6 +26,8 @@ type reader struct {
 	agreedTime func() int64                         // the time on which the clocks agree, in Unix milliseconds
 	timedCopy  func(*readOp, partSet) time.Duration // copyThenReadClock; tests replace it
 	batchers   *[cloakroom.MaxShards]*batcher       // for their reservations
+	ownWrites  [cloakroom.MaxShards]ownWrites
+	shared     sharedReads
 
 	reads       readPool
 	servedReads *sync.Pool // a pointer for the same reason as writer.proposals
@@ -86,8 +88,8 @@ func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, consistency
 // A [cloakroom.Linearizable] read sees every write that any node acknowledged before the call:
 // each shard's leader answers, and confirms its leadership after the request arrives.
 // A [cloakroom.Lease] read is answered by the local replica while that has a lease, and otherwise
-// by another node. It may miss writes that were acknowledged within the last lease length, but
-// it sees every settled write ([Cluster.Settle]).
+// by another node. It may miss writes that other nodes acknowledged within the last lease length. It
+// sees every settled write ([Cluster.Settle]), and every [Cluster.Propose] that has succeeded on this node.
 //
 // A part waits for an election until ctx ends, but not for a shard that is down
 // ([Cluster.ShardDown]).
@@ -243,8 +245,9 @@ func (r *readOp) readLeased(set partSet) {
 			continue
 		}
 		until := m.Lease.Until() // read before the copy, since a later lease may not cover the copied state
-		if until == r.leaseEnds[i] || m.Replica.AppliedIndex() < r.minIndex(i) {
-			set &^= 1 << i // no lease, a lease that already failed, or the index is not applied yet
+		applied := m.Replica.AppliedIndex()
+		if until == r.leaseEnds[i] || applied < r.minIndex(i) || applied < r.ownIndex(i, applied) {
+			set &^= 1 << i // no lease, a lease that already failed, or a write is not applied yet
 			continue
 		}
 		r.members[i] = m

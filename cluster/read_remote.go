@@ -159,6 +159,9 @@ func (r *readOp) add(i int, node string) bool {
 	call.left -= len(tokens)
 	call.set |= 1 << i
 	p := wire.ReadPart{Group: uint32(s.ID), Generation: s.Generation.Load(), Index: r.minIndex(i), Tokens: tokens}
+	if r.consistency == cloakroom.Lease {
+		p.Index = max(p.Index, r.ownIndex(i, 0)) // a replica that lacks it names the leader
+	}
 	if own := s.Member(); own != nil && own.InService() {
 		p.Term = own.Replica.Term()
 		p.Replica = own.WireID

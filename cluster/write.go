@@ -74,6 +74,7 @@ func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID,
 	}
 	p := c.writer.newProposal(commands)
 	defer c.writer.putProposal(p)
+	generation := s.Generation.Load() // read first, so that no index of an old log counts for a new one
 	err = c.net.Router.SendToLeader(ctx, s.Group, &proposeRequest{c.writer, s, p})
 	c.writer.batchers[shard].noteOutcome(p, err, c.local.Ticks())
 	if err != nil {
@@ -84,6 +85,10 @@ func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID,
 				"compaction is freeing the room of erased values, so try again in a few seconds")
 		}
 		return nil, cloakroom.Index{}, fmt.Errorf("propose to shard %d: %w", shard, err)
+	}
+	if p.index != 0 && !c.local.Alone() {
+		at := cloakroom.Index{Shard: shard, Generation: generation, Index: p.index}
+		c.reader.ownWrites[shard].note(at, commands, c.local.Uptime(), c.local.LeaseLength())
 	}
 	return p.results, s.Index(p.index), nil
 }

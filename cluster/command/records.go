@@ -37,6 +37,16 @@ func (r *Records) Extend(n int) []Span {
 	return r.Spans[from:]
 }
 
+// Add copies a record to the end of Buf, and returns its span.
+func (r *Records) Add(record []byte) Span {
+	if len(record) == 0 {
+		return Span{}
+	}
+	span := Span{Off: uint32(len(r.Buf)), Len: uint32(len(record))}
+	r.Buf = append(r.Buf, record...)
+	return span
+}
+
 // At returns the record of the i-th token requested since the last reset, or nil if there is none.
 // The result shares memory with Buf and is valid until the next read or reset.
 func (r *Records) At(i int) []byte {
