@@ -81,7 +81,8 @@ type Index struct {
 type Consistency uint8
 
 const (
-	// Lease answers from local memory while the replica's read lease holds.
+	// Lease answers from local memory while the replica's read lease holds. It asks the leader before it reports
+	// somebody as missing.
 	Lease Consistency = iota
 	// Linearizable answers after a round of leader confirmation that starts after the request arrives.
 	Linearizable

@@ -1648,8 +1648,10 @@ components:
     Consistency:
       name: Cloakroom-Consistency
       in: header
-      description: How fresh a read must be.
-      schema: { type: string, enum: [lease, linearizable], default: lease }
+      description: >-
+        How fresh a read must be. The default is `linearizable` for a `GET` of one subject, and `lease` for all other calls.
+        With `lease`, a read can miss the changes that other nodes took in the last three seconds, but no stored subject is `missing`.
+      schema: { type: string, enum: [lease, linearizable] }
     Purpose:
       name: Cloakroom-Purpose
       in: header

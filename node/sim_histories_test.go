@@ -104,11 +104,20 @@ type workload struct {
 	states  atomic.Uint64
 	bare    sync.Map // states without an email address
 	calls   atomic.Int64
+
+	mu           sync.Mutex
+	acknowledged map[nodeAndSubject]uint64 // the highest index of a write that a node has acknowledged
+}
+
+type nodeAndSubject struct {
+	node    *testNode
+	subject int
 }
 
 func (s *faultCluster) newWorkload() *workload {
 	begin := time.Now()
 	c := &workload{faultCluster: s, History: history.New(func() time.Duration { return time.Since(begin) }), timeout: 700 * time.Millisecond}
+	c.acknowledged = map[nodeAndSubject]uint64{}
 	if s.rng.IntN(3) == 0 {
 		c.timeout = 8 * time.Second // long enough for the barrier to wait out a lease
 	}
@@ -265,6 +274,10 @@ func (w *historyClient) recordWrite(op history.Operation, a requestResult) {
 	case a.status/100 == 2:
 		w.index = a.header.Get(indexHeader)
 		op.Index = w.indexOf(op.Subject)
+		w.mu.Lock()
+		key := nodeAndSubject{w.at, op.Subject}
+		w.acknowledged[key] = max(w.acknowledged[key], op.Index)
+		w.mu.Unlock()
 		var d deposited
 		if json.Unmarshal([]byte(a.body), &d) == nil && op.State != history.Erased {
 			w.known[op.Subject] = observation{d.Version, op.State}
@@ -300,11 +313,38 @@ func (w *historyClient) indexOf(subject int) uint64 {
 	return 0
 }
 
-// readHeaders picks a consistency level and whether to send an index, and returns the headers.
-func (w *historyClient) readHeaders() (verb history.Verb, indexed bool, headers []string) {
-	verb, headers = history.LeaseRead, []string{"Cloakroom-Consistency", "lease"}
-	if w.rng.IntN(3) == 0 {
-		verb, headers = history.Read, []string{"Cloakroom-Consistency", "linearizable"}
+// ownWrites returns, for each subject, the index of the last write that the client's current node has acknowledged.
+func (w *historyClient) ownWrites() []uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	indexes := make([]uint64, len(w.ids))
+	for subject := range indexes {
+		indexes[subject] = w.acknowledged[nodeAndSubject{w.at, subject}]
+	}
+	return indexes
+}
+
+// recordRead adds a read to the history. indexed says that it has sent the index of this client's last write.
+func (w *historyClient) recordRead(op history.Operation, indexed bool) {
+	if indexed {
+		op.Index = max(op.Index, w.indexOf(op.Subject))
+	}
+	op.Confirmed = op.State == history.Gone
+	w.Add(op)
+}
+
+// readHeaders picks a consistency level or none, and whether to send an index, and returns the headers. byDefault is what the call
+// does without a level.
+func (w *historyClient) readHeaders(byDefault history.Verb) (verb history.Verb, indexed bool, headers []string) {
+	switch w.rng.IntN(4) {
+	case 0:
+		verb = history.LeaseRead
+		headers = []string{"Cloakroom-Consistency", "lease"}
+	case 1:
+		verb = history.Read
+		headers = []string{"Cloakroom-Consistency", "linearizable"}
+	default:
+		verb = byDefault
 	}
 	if indexed = w.index != "" && w.rng.IntN(2) == 0; indexed {
 		headers = append(headers, indexHeader, w.index)
@@ -314,8 +354,9 @@ func (w *historyClient) readHeaders() (verb history.Verb, indexed bool, headers 
 
 // get reads one subject.
 func (w *historyClient) get(subject int) {
-	verb, indexed, headers := w.readHeaders()
-	op := history.Operation{Subject: subject, Verb: verb, Call: w.Now()}
+	verb, indexed, headers := w.readHeaders(history.Read)
+	own := w.ownWrites()
+	op := history.Operation{Subject: subject, Verb: verb, Call: w.Now(), Index: own[subject]}
 	a := w.send("GET", w.path(subject), "", headers...)
 	op.Return, op.Note = w.Now(), w.name+" at "+w.at.url
 	switch {
@@ -335,15 +376,13 @@ func (w *historyClient) get(subject int) {
 		w.t.Errorf("GET: %d %s", a.status, a.problem())
 		return
 	}
-	if indexed {
-		op.Index = w.indexOf(subject)
-	}
-	w.Add(op)
+	w.recordRead(op, indexed)
 }
 
 // resolveAll reads all subjects with one request.
 func (w *historyClient) resolveAll() {
-	verb, indexed, headers := w.readHeaders()
+	verb, indexed, headers := w.readHeaders(history.LeaseRead)
+	own := w.ownWrites()
 	call := w.Now()
 	a := w.send("POST", "/v1/resolve", `{"ids":["`+strings.Join(w.ids, `","`)+`"],"fields":["display_name","email"]}`, headers...)
 	ret := w.Now()
@@ -369,10 +408,8 @@ func (w *historyClient) resolveAll() {
 	for subject, id := range w.ids {
 		if state, told := states[id]; told {
 			op := history.Operation{Subject: subject, Verb: verb, State: state, Call: call, Return: ret, Note: w.name + ", page, at " + w.at.url}
-			if indexed {
-				op.Index = w.indexOf(subject)
-			}
-			w.Add(op)
+			op.Index = own[subject]
+			w.recordRead(op, indexed)
 		}
 	}
 }
@@ -404,9 +441,9 @@ func (c *workload) await(calls int64, atMost time.Duration) {
 	}
 }
 
-// Clients at all nodes write, erase and read while nodes die and restart. They read at both
+// Clients at all nodes write, erase and read while nodes die and restart. They read by default and at both
 // consistency levels, with and without the index of their last write. The responses must have a valid
-// order.
+// order. In it, nobody who is stored is missing, and no node misses a write that it has acknowledged.
 //
 // HISTORIES sets the number of histories, and runs them on the real clock and TCP. In each, eight clients
 // run for half a second, or longer if an erasure waits for a dead node's lease.

@@ -137,7 +137,9 @@ func (m Model) steps(ops []Operation, b Bounds) []porcupine.Operation {
 			s.need = acked.needed(op)
 		case m == Lease && op.Verb == LeaseRead:
 			s.need = acked.needed(op)
-			call -= b.Lease
+			if !op.Confirmed {
+				call -= b.Lease
+			}
 			if acked.erased < op.Call { // a read that begins after an acknowledged erasure takes effect after it
 				call = max(call, acked.erased+1)
 			}

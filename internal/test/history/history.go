@@ -77,6 +77,8 @@ type Operation struct {
 	// Barrier marks a write whose acknowledgement promises that the old state is no longer served,
 	// such as the removal of a field. It needs an Index. Erasures are always barriers, without this flag.
 	Barrier bool
+	// Confirmed marks a read by lease that saw Gone and has asked a leader. Such a read may not lag.
+	Confirmed bool
 	// Note is free text for failure reports, such as the node and its answer.
 	Note string
 }

@@ -106,7 +106,6 @@ func TestWithoutADirectoryMajorityNodesServeOnlyUntilTheirViewExpires(t *testing
 }
 
 // writeAndReadBack writes many new subjects at one node, and returns those that it accepted and could read back immediately.
-// The reads are linearizable, because a follower may answer an ordinary read before it has applied the write.
 func (f *Fleet) writeAndReadBack(at *Node, token string) (ids []string) {
 	client := f.Client()
 	defer client.CloseIdleConnections()
@@ -117,7 +116,7 @@ func (f *Fleet) writeAndReadBack(at *Node, token string) (ids []string) {
 		id := newID(rng)
 		all.Go(func() { // ends with its requests
 			if at.send(client, token, "PUT", "/v1/subjects/"+id, `{"fields":{"display_name":"early"}}`).code == 201 &&
-				at.send(client, token, "GET", "/v1/subjects/"+id, "", "Cloakroom-Consistency", "linearizable").code == 200 {
+				at.send(client, token, "GET", "/v1/subjects/"+id, "").code == 200 {
 				mu.Lock()
 				defer mu.Unlock()
 				ids = append(ids, id)

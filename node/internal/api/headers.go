@@ -42,9 +42,11 @@ func visible(text []byte, limit int) bool {
 	return len(text) > 0 && len(text) <= limit
 }
 
+const consistencyHeader = "Cloakroom-Consistency"
+
 // readHeaders fills req from the headers any call may carry.
 func readHeaders(h http.Header, req *Request) error {
-	level, there, err := single(h, "Cloakroom-Consistency")
+	level, there, err := single(h, consistencyHeader)
 	switch {
 	case err != nil:
 		return err

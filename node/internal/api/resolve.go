@@ -75,6 +75,9 @@ func handleGet(x *exchange) error {
 	if err := x.fieldsOfQuery(x.r.URL.RawQuery); err != nil {
 		return err
 	}
+	if x.r.Header[consistencyHeader] == nil {
+		x.req.Level = cloakroom.Linearizable // forms are filled from the answer
+	}
 	reply := &x.subjectReply
 	if err := reply.begin(x.ctx, x.server.pool, 2<<10, false); err != nil {
 		return err

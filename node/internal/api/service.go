@@ -128,7 +128,7 @@ type Request struct {
 	Actor []byte
 	// BudgetKey, unless it is nil, names the actor's budgets in place of Actor. No log gets it.
 	BudgetKey []byte
-	// Level is the Cloakroom-Consistency header.
+	// Level is the Cloakroom-Consistency header, or the default of the call.
 	Level cloakroom.Consistency
 	// Index is the Cloakroom-Index header: opaque, at most MaxIndexBytes,
 	// visible ASCII; empty when absent.

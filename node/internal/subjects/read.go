@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster"
-	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
 	"cloakroom/internal/fieldtype"
@@ -282,7 +282,7 @@ func (s *Service) fetchRecords(ctx context.Context, r *read, req *api.Request, i
 	if err := s.computeTokens(r); err != nil {
 		return err
 	}
-	if err := s.readShards(ctx, r, req); err != nil {
+	if err := s.readShards(ctx, r, req.Level, req.Purpose); err != nil {
 		return err
 	}
 	if r.records.Schema > r.caller.Rules.View.Schema.Epoch {
@@ -329,7 +329,7 @@ func (s *Service) fillTokens(r *read) error {
 
 // readShards reads from all shards in parallel. It marks the ids of a failed shard as unreachable, and returns a
 // shard's error only if all shards failed.
-func (s *Service) readShards(ctx context.Context, r *read, req *api.Request) error {
+func (s *Service) readShards(ctx context.Context, r *read, level cloakroom.Consistency, purpose []byte) error {
 	r.states = grow(r.states, len(r.ids))
 	clear(r.states)
 	r.records.Reset()
@@ -345,7 +345,12 @@ func (s *Service) readShards(ctx context.Context, r *read, req *api.Request) err
 				Index: wait.Index, Generation: wait.Generation, Tokens: r.tokens[from:to], Spans: spans[from:to]})
 		}
 	}
-	checkedAt := s.cluster.ReadParts(ctx, req.Level, r.parts, &r.records)
+	var checkedAt time.Duration
+	if r.shared {
+		s.cluster.ReadShared(ctx, r.parts, &r.records)
+	} else {
+		checkedAt = s.cluster.ReadParts(ctx, level, r.parts, &r.records)
+	}
 	if err := s.access.CheckView(r.caller.Rules, checkedAt); err != nil {
 		return err
 	}
@@ -364,7 +369,7 @@ func (s *Service) readShards(ctx context.Context, r *read, req *api.Request) err
 	if failed > 0 && failed == len(r.parts) {
 		return r.parts[0].Err
 	}
-	return r.dropRestricted(&s.cluster.Directory().Flags, s.records, req.Purpose)
+	return r.dropRestricted(&s.cluster.Directory().Flags, s.records, purpose)
 }
 
 // fetchFurther fetches b, a follow-up read for some ids of r. If that fails, it marks b's ids as unreachable,
@@ -375,7 +380,7 @@ func (r *read) fetchFurther(ctx context.Context, s *Service, b *read, req *api.R
 	if err := s.computeTokens(b); err != nil {
 		return err
 	}
-	err := s.readShards(ctx, b, req)
+	err := s.readShards(ctx, b, req.Level, req.Purpose)
 	if err == nil {
 		return nil
 	}
@@ -411,18 +416,21 @@ func (s *Service) markSubject(ctx context.Context, r *read, req *api.Request) er
 	if r.states[0] == unreachable {
 		return nil
 	}
+	r.asked = append(r.asked[:0], 0)
+	if err := s.completeSubjects(ctx, r, r, req); err != nil {
+		return err
+	}
 	r.dropHidden(0)
 	subject, there := r.subject(0, r.columns-1)
 	r.domain = subject.Domain
-	if there && subject.Secondary {
-		r.secondary.begin()
-		r.secondary.add(0, r.token(0, r.columns-1), subject.Sealed)
-		return s.readSecondaryTargets(ctx, r, req)
-	}
-	if there {
+	switch {
+	case r.states[0] == unreachable: // no leader has confirmed that it is missing
+	case len(r.secondary.at) > 0:
+		r.markSecondaries()
+	case there:
 		r.states[0] = present
 		r.found = 1
-	} else if s.missingState(r, 0) == unreachable {
+	case s.missingState(r, 0) == unreachable:
 		return store.ErrMayBeLost
 	}
 	return nil
@@ -447,19 +455,18 @@ func (s *Service) fetchWithoutFields(ctx context.Context, r *read, req *api.Requ
 	if err := r.fetchFurther(ctx, s, b, req); err != nil {
 		return err
 	}
-	r.secondary.begin()
+	if err := s.completeSubjects(ctx, r, b, req); err != nil {
+		return err
+	}
 	for j, i := range b.asked {
 		if b.states[j] == unreachable {
 			r.states[i] = unreachable
 			continue
 		}
 		subject, there := b.subject(j, b.columns-1)
-		switch {
-		case !there:
+		if !there {
 			r.states[i] = s.missingState(b, j)
-		case subject.Secondary:
-			r.secondary.add(int(i), b.token(j, b.columns-1), subject.Sealed)
-		default:
+		} else if !subject.Secondary {
 			r.states[i] = late
 			if b.dropHidden(j) == 0 {
 				r.states[i] = bare
@@ -467,21 +474,41 @@ func (s *Service) fetchWithoutFields(ctx context.Context, r *read, req *api.Requ
 			r.found++
 		}
 	}
-	return s.readSecondaryTargets(ctx, r, req)
+	r.markSecondaries()
+	return nil
 }
 
-// readSecondaryTargets reads the subjects to which the secondary pseudonyms in r.secondary point, and sets the
-// states of those ids.
-func (s *Service) readSecondaryTargets(ctx context.Context, r *read, req *api.Request) error {
-	if len(r.secondary.at) == 0 {
+// completeSubjects follows the secondary pseudonyms among the subject records that b has fetched for r, and confirms who is
+// missing.
+func (s *Service) completeSubjects(ctx context.Context, r, b *read, req *api.Request) error {
+	if err := s.readSecondaryTargets(ctx, r, b, req); err != nil {
+		return err
+	}
+	return s.confirmMissing(ctx, r, b, req)
+}
+
+// readSecondaryTargets lists in r.secondary the secondary pseudonyms among the subject records of b, and reads the subjects
+// to which they point.
+func (s *Service) readSecondaryTargets(ctx context.Context, r, b *read, req *api.Request) error {
+	r.secondary.begin()
+	for j, i := range b.asked {
+		if b.states[j] == unreachable {
+			continue
+		}
+		if subject, there := b.subject(j, b.columns-1); there && subject.Secondary {
+			r.secondary.add(int(i), b.token(j, b.columns-1), subject.Sealed)
+		}
+	}
+	targets := r.secondaryTargets
+	targets.ids = emptyIDs(targets.ids, len(r.secondary.at))[:len(r.secondary.at)]
+	if len(targets.ids) == 0 {
 		return nil
 	}
-	b := r.secondaryTargets
-	b.ids = emptyIDs(b.ids, len(r.secondary.at))[:len(r.secondary.at)]
 	var err error
 	securemem.Do(func() {
-		for j := range b.ids {
-			if b.ids[j], _, err = s.records.OpenPseudonym(*r.secondary.tokens[j], r.secondary.encrypted[j]); err != nil {
+		for j := range targets.ids {
+			targets.ids[j], _, err = s.records.OpenPseudonym(*r.secondary.tokens[j], r.secondary.encrypted[j])
+			if err != nil {
 				return
 			}
 		}
@@ -489,18 +516,20 @@ func (s *Service) readSecondaryTargets(ctx context.Context, r *read, req *api.Re
 	if err != nil {
 		return err
 	}
-	if err := r.fetchFurther(ctx, s, b, req); err != nil {
-		return err
-	}
+	return r.fetchFurther(ctx, s, targets, req)
+}
+
+// markSecondaries sets the states of the secondary pseudonyms by the records of their targets.
+func (r *read) markSecondaries() {
+	targets := r.secondaryTargets
 	for j, i := range r.secondary.at {
-		r.states[i] = b.targetState(j)
+		r.states[i] = targets.targetState(j)
 		if r.states[i] == viaSecondary || r.states[i] == bare {
 			r.found++
 		} else {
-			clear(b.ids[j][:]) // not shown, so it must not count as a canary
+			clear(targets.ids[j][:]) // not shown, so it must not count as a canary
 		}
 	}
-	return nil
 }
 
 // auditRead audits a read, with the people that its reply will show. Call it before decrypting a value.
@@ -528,11 +557,7 @@ func (s *Service) auditRead(ctx context.Context, r *read, asked int) error {
 // have lost it. A tombstone that the caller may see rules out a loss. The last record that r has fetched for each id
 // must be its subject record.
 func (s *Service) missingState(r *read, i int) idState {
-	if !s.store.MayHaveLost(r.slots[i]) {
-		return absent
-	}
-	subject, err := command.DecodeSubject(r.record(i, r.columns-1))
-	if err == nil && subject.Erased && r.covers(subject.Domain) {
+	if !s.store.MayHaveLost(r.slots[i]) || r.erased(i) {
 		return absent
 	}
 	return unreachable

@@ -54,6 +54,16 @@ type read struct {
 	secondaryTargets *read // follow-up read for the subjects to which secondary pseudonyms point
 	secondary        secondaries
 	asked            []uint16 // maps positions among the ids of a follow-up read to positions in the request
+
+	confirmation *read         // follow-up read for the doubts
+	doubts       []doubt       // the ids that a leader must confirm
+	confirmTime  time.Duration // how long the request has waited for that
+	shared       bool          // this follow-up read uses [cluster.Cluster.ReadShared]
+}
+
+// withFollowUps returns r and its follow-up reads.
+func (r *read) withFollowUps() [4]*read {
+	return [...]*read{r, r.second, r.secondaryTargets, r.confirmation}
 }
 
 // readScope holds the parameters of a read besides its query. A handler sets it before it authorizes.
@@ -65,7 +75,8 @@ type readScope struct {
 	hidden bool     // see [api.Search.Hidden]
 	report bool     // the read is for a report; see [access.Caller.ForRights]
 
-	bodyGone bool // the read has waited for its turn, and what pointed into the request's body is invalid
+	candidates bool // the ids are hits of an index, and one that is missing needs no confirmation
+	bodyGone   bool // the read has waited for its turn, and what pointed into the request's body is invalid
 }
 
 // idState is the result of a read for one id.
@@ -90,7 +101,12 @@ func (p *reads) get() *read {
 	if r, _ := p.pool.Get().(*read); r != nil {
 		return r
 	}
-	return &read{buffers: &p.buffers, second: &read{}, secondaryTargets: &read{secondary: secondaries{every: true}}}
+	return &read{
+		buffers:          &p.buffers,
+		second:           &read{},
+		secondaryTargets: &read{secondary: secondaries{every: true}},
+		confirmation:     &read{},
+	}
 }
 
 // put wipes the pseudonyms and keys that r owns, and returns r to the pool.
@@ -98,7 +114,8 @@ func (p *reads) put(r *read) {
 	r.scope = readScope{}
 	r.caller = nil
 	r.entry = gate.Entry{}
-	for _, b := range []*read{r.second, r.secondaryTargets} {
+	r.confirmTime = 0
+	for _, b := range []*read{r.second, r.secondaryTargets, r.confirmation} {
 		b.caller = nil
 		b.waits = nil
 		b.fields = nil
@@ -189,7 +206,21 @@ func (r *read) visible(f *access.Field, rec []byte) bool {
 // subject returns the subject record of id i, which is number c among the records fetched for
 // that id. It returns false if the record is missing, erased, expired or outside the caller's domains.
 func (r *read) subject(i, c int) (command.SubjectRecord, bool) {
-	rec := r.record(i, c)
+	return r.visibleSubject(r.record(i, c))
+}
+
+// erased reports whether the last record that r has fetched for id i is a tombstone in a domain of the caller.
+func (r *read) erased(i int) bool {
+	rec := r.record(i, r.columns-1)
+	if rec == nil {
+		return false
+	}
+	subject, err := command.DecodeSubject(rec)
+	return err == nil && subject.Erased && r.covers(subject.Domain)
+}
+
+// visibleSubject decodes a subject record, which may be nil, as [read.subject] does.
+func (r *read) visibleSubject(rec []byte) (command.SubjectRecord, bool) {
 	if rec == nil {
 		return command.SubjectRecord{}, false
 	}

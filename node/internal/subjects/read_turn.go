@@ -61,6 +61,7 @@ func (r *read) fetchInTurn(req *api.Request, authorize, fetch func() error) erro
 	for { // each round doubles the limit, or waits within the deadline
 		r.second.records.Reset()
 		r.secondaryTargets.records.Reset()
+		r.confirmation.records.Reset()
 		err := fetch()
 		cut := errors.Is(err, errCut)
 		if err != nil && !cut {
@@ -89,7 +90,7 @@ func (r *read) fetchInTurn(req *api.Request, authorize, fetch func() error) erro
 // is released during the wait, so it copies the names that point into it.
 func (r *read) awaitTurn(req *api.Request, size api.AnswerSize) error {
 	r.dropRecords()
-	for _, b := range [...]*read{r, r.second, r.secondaryTargets} {
+	for _, b := range r.withFollowUps() {
 		b.records = command.Records{Limit: b.records.Limit}
 		b.tokens = nil
 		b.column = nil
@@ -119,7 +120,7 @@ func (r *read) dropRecords() {
 // stopped at its limit of bytes, it extrapolates from the records so far.
 func (r *read) answerSize() (size api.AnswerSize) {
 	longest := 0
-	for _, b := range [...]*read{r, r.second, r.secondaryTargets} {
+	for _, b := range r.withFollowUps() {
 		var count, total int
 		for _, span := range b.records.Spans {
 			if span.Len > 0 {

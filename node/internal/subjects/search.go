@@ -59,14 +59,15 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 // pageSearch is the state of the search for one page.
 type pageSearch struct {
 	*scan.Scan
-	s       *Service
-	req     *api.Request
-	read    *read          // reads only the searched fields
-	domains policy.Domains // of the pseudonyms that it returns
-	entry   *gate.Entry
-	ids     []cloakroom.Pseudonym        // ids of the page so far
-	at      []store.Position             // the position of each id
-	rows    map[store.Position]*scan.Row // in a sorted search, what each hit was sorted by
+	s        *Service
+	req      *api.Request
+	read     *read          // reads only the searched fields
+	domains  policy.Domains // of the pseudonyms that it returns
+	entry    *gate.Entry
+	ids      []cloakroom.Pseudonym        // ids of the page so far
+	at       []store.Position             // the position of each id
+	rows     map[store.Position]*scan.Row // in a sorted search, what each hit was sorted by
+	canaries []store.Position             // those that were reported
 }
 
 // searchPage finds one page. If the caller asks for values, it leaves their records in r.
@@ -103,22 +104,17 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	}
 	defer s.reads.put(x.read)
 	x.read.caller, x.read.scope.hidden, x.read.waits = r.caller, q.Hidden, append(x.read.waits[:0], r.waits...)
+	x.read.scope.candidates = true
 	x.read.fields = append(x.read.fields[:0], searched...)
 	c, err := s.decryptCursor(r, f, q)
 	if err != nil {
 		return api.Found{}, err
 	}
 	x.At = c.after
-	switch {
-	case order != nil:
+	if order != nil {
 		order.After = c.row
-		err = x.fillInOrder(ctx, order, q.Limit)
-	case isLogin(r.caller.Rules, f, req, q):
-		err = x.fillLogin(ctx, r.domain, q.Limit)
-	default:
-		err = x.fill(ctx, q.Limit, q.Limit)
 	}
-	if err != nil {
+	if err := x.find(ctx, f, q, order, r.domain); err != nil {
 		return api.Found{}, err
 	}
 	closeQuery() // it holds guarded memory, and a large answer or a slow value may have to wait
@@ -148,6 +144,38 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 		found.Cursor = s.encryptCursor(&c)
 	}
 	return found, s.access.CheckView(r.caller.Rules, 0)
+}
+
+// find fills the page. If a search for a whole unique value finds nobody under the lease, it asks the leaders, because a replica
+// may lag. The rest of the request is then linearizable.
+func (x *pageSearch) find(ctx context.Context, f *access.Field, q *api.Search, order *scan.Order, domain cloakroom.Domain) error {
+	rules := x.read.caller.Rules
+	leaders := x.AtLevel(cloakroom.Linearizable)
+	var err error
+	switch {
+	case order != nil:
+		err = x.fillInOrder(ctx, order, q.Limit)
+	case isLogin(rules, f, x.req, q):
+		err = x.fillLogin(ctx, domain, q.Limit)
+	default:
+		err = x.fill(ctx, q.Limit, q.Limit)
+	}
+	if err != nil || x.req.Level == cloakroom.Linearizable || !isLookUp(rules, f, q) {
+		return err
+	}
+	if len(x.ids) > 0 || !x.Done() || x.leftOut() {
+		return nil // the answer does not say that nobody has the value
+	}
+	x.req.Level = cloakroom.Linearizable
+	x.Scan = leaders
+	if order != nil {
+		order.After = nil
+		return x.fillInOrder(ctx, order, q.Limit)
+	}
+	if !q.Hidden {
+		x.leaveOutHidden(domain)
+	}
+	return x.fill(ctx, q.Limit, max(q.Limit, loginHits))
 }
 
 // charge charges the page's hits to the caller's budget, and drops those that do not fit. It reports whether the page must end as
@@ -208,12 +236,24 @@ func (x *pageSearch) take(ctx context.Context, hits []store.Position, limit int)
 			var matches bool
 			if r.states[i] == unreachable {
 				x.Skip(hit.Shard)
-			} else if matches, err = r.matches(i, x.Query); matches && !x.s.gate.Trail.ReportCanary(&x.entry.Entry, hit.Token) {
+			} else if matches, err = r.matches(i, x.Query); matches && !x.reportCanary(hit) {
 				x.ids, x.at = append(x.ids, ids[i]), append(x.at, hit)
 			}
 		}
 	})
 	return err
+}
+
+// reportCanary reports whether a hit is a canary. It raises the alarm once, also if the leaders find the canary again.
+func (x *pageSearch) reportCanary(hit store.Position) bool {
+	if slices.Contains(x.canaries, hit) {
+		return true
+	}
+	if !x.s.gate.Trail.ReportCanary(&x.entry.Entry, hit.Token) {
+		return false
+	}
+	x.canaries = append(x.canaries, hit)
+	return true
 }
 
 // pseudonyms returns the pseudonyms of the hits in the domain of the search, and for each its position in

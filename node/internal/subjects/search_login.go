@@ -22,21 +22,29 @@ const (
 	loginHits = 16
 )
 
-// isLogin reports whether q is the first page of a linearizable search for a unique value, in a cluster of several
-// nodes.
+// isLookUp reports whether q is the first page of a search for a whole unique value, in a cluster of several nodes.
+func isLookUp(rules *access.Rules, f *access.Field, q *api.Search) bool {
+	uniqueValue := f.Unique && !q.Contains && q.Text != nil
+	return uniqueValue && q.Cursor == nil && len(rules.View.Nodes) > 1
+}
+
+// isLogin reports whether q is a linearizable look-up that can find at most one person.
 func isLogin(rules *access.Rules, f *access.Field, req *api.Request, q *api.Search) bool {
-	uniqueValue := f.Unique && !f.Unchecked && !q.Contains
-	plain := q.Cursor == nil && !q.Hidden
-	return uniqueValue && plain && req.Level == cloakroom.Linearizable && len(rules.View.Nodes) > 1
+	return isLookUp(rules, f, q) && !f.Unchecked && !q.Hidden && req.Level == cloakroom.Linearizable
+}
+
+// leaveOutHidden makes the replicas drop the hits that the caller may not see, so that those cause no further call.
+func (x *pageSearch) leaveOutHidden(domain cloakroom.Domain) {
+	schema := x.read.caller.Rules.View.Schema.Epoch
+	x.LeaveOutHidden(scan.Visible{Domain: domain, Schema: schema, Purpose: x.req.Purpose})
 }
 
 // fillLogin is [pageSearch.fill] for a login. It asks the leaders of all shards only if the person is not found
 // under the lease.
 func (x *pageSearch) fillLogin(ctx context.Context, domain cloakroom.Domain, limit int) error {
-	schema := x.read.caller.Rules.View.Schema.Epoch
-	x.LeaveOutHidden(scan.Visible{Domain: domain, Schema: schema, Purpose: x.req.Purpose})
+	x.leaveOutHidden(domain)
 	leaders := x.Scan
-	x.Scan = leaders.UnderLease()
+	x.Scan = leaders.AtLevel(cloakroom.Lease)
 	if err := x.takeOnlyHit(ctx); err != nil {
 		return err
 	}

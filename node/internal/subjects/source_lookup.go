@@ -2,6 +2,7 @@ package subjects
 
 import (
 	"context"
+	"errors"
 
 	"cloakroom"
 	"cloakroom/node/internal/api"
@@ -25,6 +26,9 @@ func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Sour
 	var answer api.Deposited
 	if err == nil {
 		answer, err = s.lookUp(ctx, how, source, number)
+		if errors.Is(err, cloakroom.ErrNotFound) && how.Level == cloakroom.Lease { // the replica may lag
+			answer, err = s.lookUp(ctx, store.Linearizable, source, number)
+		}
 		match := []cloakroom.Pseudonym{answer.ID}
 		defer clear(match)
 		if err != nil {

@@ -183,7 +183,7 @@ func (r *resealer) moveAll(ctx context.Context, env *cli.Env, people []exporter.
 // move reseals the values of one person that can be opened. reason says why the others cannot.
 func (r *resealer) move(ctx context.Context, p exporter.Person) (outcome resealOutcome, reason string, err error) {
 	names := slices.Sorted(maps.Keys(r.keys.fields))
-	found, err := r.server.Get(ctx, p.ID, client.Query{Fields: names, Level: cloakroom.Linearizable})
+	found, err := r.server.Get(ctx, p.ID, client.Query{Fields: names})
 	if err != nil {
 		return outcome, "", err
 	}

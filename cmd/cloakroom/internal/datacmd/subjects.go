@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -233,7 +232,6 @@ func runResolve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 	if err != nil {
 		return err
 	}
-	confirmMissing(ctx, reader, got, q)
 	warnOfWithheld(env.Err, got.Withheld)
 	if env.JSON {
 		err = cli.PrintJSON(env.Out, resolvedJSON(got))
@@ -265,22 +263,6 @@ func distinct(ids []cloakroom.Pseudonym) (kept []cloakroom.Pseudonym) {
 		}
 	}
 	return kept
-}
-
-// confirmMissing resolves the missing ids again with linearizable consistency, because the node may not
-// have seen a recent deposit through another node. If that fails, the ids become unavailable.
-func confirmMissing(ctx context.Context, reader *resolver, got *client.Resolved, q client.Query) {
-	if len(got.Missing) == 0 || q.Level == cloakroom.Linearizable {
-		return
-	}
-	q.Level = cloakroom.Linearizable
-	again, err := reader.resolveAll(ctx, got.Missing, q, io.Discard)
-	if err != nil {
-		got.Missing, got.Unavailable = nil, append(got.Unavailable, got.Missing...)
-		return
-	}
-	maps.Copy(got.Subjects, again.Subjects)
-	got.Missing, got.Unavailable = again.Missing, append(got.Unavailable, again.Unavailable...)
 }
 
 func resolvedJSON(got *client.Resolved) map[string]any {
@@ -332,10 +314,6 @@ func getCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 			}
 			defer server.Close()
 			found, err := server.Get(c.Context(), ids[0], q)
-			if errors.Is(err, cloakroom.ErrNotFound) && q.Level != cloakroom.Linearizable {
-				q.Level = cloakroom.Linearizable // it may have been deposited just now through another node
-				found, err = server.Get(c.Context(), ids[0], q)
-			}
 			if err != nil {
 				return err
 			}

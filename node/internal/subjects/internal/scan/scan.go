@@ -71,11 +71,11 @@ func (c *Scan) SkippedAny() bool { return c.gap < c.shards && c.gap <= c.At.Shar
 // Skip notes that the results of a shard are incomplete.
 func (c *Scan) Skip(shard cloakroom.ShardID) { c.gap = min(c.gap, shard) }
 
-// UnderLease returns a scan for the same people at lease consistency. c must not have begun.
-func (c *Scan) UnderLease() *Scan {
-	leased := *c
-	leased.request.Level = cloakroom.Lease
-	return &leased
+// AtLevel returns a scan for the same people at another consistency. c must not have begun.
+func (c *Scan) AtLevel(level cloakroom.Consistency) *Scan {
+	other := *c
+	other.request.Level = level
+	return &other
 }
 
 // remaining returns a part for each shard that the scan has not passed.
