@@ -46,6 +46,7 @@ var exceptions = []exception{
 	{"Sizes", nil},
 	{"Versions", nil},
 	{"Counts", nil},
+	{"Tombstones", nil},
 	{"Time", nil},
 }
 

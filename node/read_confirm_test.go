@@ -21,6 +21,7 @@ type delayedCluster struct {
 func newDelayedCluster(t *testing.T, nodes, shards int) delayedCluster {
 	byName := map[string]*slowMachine{}
 	s := newCluster(t, options{nodes: nodes, shards: shards, config: func(cfg *node.Config) {
+		withTwoShops(cfg)
 		withSearch(cfg)
 		withUniqueEmail(cfg)
 		byName[cfg.Name] = &slowMachine{FS: disk.OS()}
@@ -88,6 +89,44 @@ func TestNoReadCallsAPersonAbsentRightAfterTheDeposit(t *testing.T) {
 	})
 }
 
+func TestANewSecondaryPseudonymAndANewLoginAreFoundAtALaggingNode(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newDelayedCluster(t, 3, 1)
+		leader, follower := c.roles(newID())
+		c.machines[follower].latency.Store(int64(5 * time.Millisecond))
+		leader.post("", 201, upsertBody("a", "shop", "Ada"))
+		id := leader.post("", 201, upsertBody("a", "default", "Ada")).ID
+		if p, _ := pageOf(follower, id); p.Subjects[id]["display_name"] != "Ada" {
+			t.Errorf("got %+v, want Ada", p)
+		}
+		leader.post("", 201, upsertBody("b", "shop", "Bob"))
+		follower.post("/lookup", 200, `{"issuer":"`+issuer+`","subject":"b","domain":"shop"}`)
+	})
+}
+
+// The values exceed the limit of a first fetch, so the read starts again.
+func TestAConfirmedPageIsAuditedOnce(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newDelayedCluster(t, 3, 1)
+		leader, follower := c.roles(newID())
+		c.machines[follower].latency.Store(int64(time.Millisecond))
+		items := slices.Repeat([]string{withName(strings.Repeat("a", 200))}, 900)
+		var batch struct{ Results []deposited }
+		leader.call("POST", "/v1/subjects/batch", `{"subjects":[`+strings.Join(items, ",")+`]}`).want(t, 200, "").decode(t, &batch)
+		ids := []string{newID()}
+		for _, d := range batch.Results {
+			ids = append(ids, d.ID)
+		}
+		if p, _ := pageOf(follower, ids...); len(p.Subjects) != 900 || len(p.Missing) != 1 {
+			t.Errorf("%d found, %d missing, %d unavailable", len(p.Subjects), len(p.Missing), len(p.Unavailable))
+		}
+		await(t, "the page is in the audit log", func() bool { return strings.Contains(follower.node.AuditLines(), `"found":900`) })
+		if lines := strings.Count(follower.node.AuditLines(), `"action":"resolve"`); lines != 1 {
+			t.Errorf("%d entries, want 1", lines)
+		}
+	})
+}
+
 // Of four nodes, one does not hold a given shard.
 func TestEveryNodeResolvesItsOwnEdit(t *testing.T) {
 	bubble(t, func(t *testing.T) {
@@ -117,6 +156,11 @@ func TestAHangingLeaderCostsAPageOnlyTheIDsThatWouldBeMissing(t *testing.T) {
 		stored := c.deposit(withName("Ada")).ID
 		erased := c.deposit(withName("Bob")).ID
 		expired := c.deposit(`{"fields":{"display_name":"Cy"},"ttl":"1s"}`).ID
+		restricted := c.deposit(withName("Di"))
+		c.setFlags(restricted, `{"restriction":true}`)
+		secondary := c.post("", 201, upsertBody("s", "shop", "Ed"))
+		ofRestricted := c.post("", 201, upsertBody("s", "default", "Ed"))
+		c.setFlags(secondary, `{"restriction":true}`)
 		c.call("DELETE", "/v1/subjects/"+erased, "").want(t, 200, "")
 		leader, follower := c.roles(stored)
 		await(t, "the person has expired", func() bool { return len(follower.resolve([]string{expired}, `["display_name"]`).Missing) == 1 })
@@ -127,7 +171,7 @@ func TestAHangingLeaderCostsAPageOnlyTheIDsThatWouldBeMissing(t *testing.T) {
 			t.Errorf("with an erased person: %+v after %v", p, took)
 		}
 		var times []time.Duration
-		for _, id := range []string{newID(), expired} {
+		for _, id := range []string{newID(), expired, restricted.ID, ofRestricted.ID} {
 			p, took := pageOf(follower, stored, erased, id)
 			keepsOthers := p.Subjects[stored]["display_name"] == "Ada" && slices.Equal(p.Missing, []string{erased})
 			if !keepsOthers || !slices.Equal(p.Unavailable, []string{id}) || took > 100*time.Millisecond {
@@ -135,8 +179,8 @@ func TestAHangingLeaderCostsAPageOnlyTheIDsThatWouldBeMissing(t *testing.T) {
 			}
 			times = append(times, took)
 		}
-		if times[0] != times[1] {
-			t.Errorf("nobody takes %v, and a hidden person %v", times[0], times[1])
+		if slices.Min(times) != slices.Max(times) {
+			t.Errorf("nobody takes %v, and hidden people %v", times[0], times[1:])
 		}
 		path := "/v1/subjects/" + stored
 		if a := follower.call("GET", path, "", "Cloakroom-Consistency", "lease"); a.status != 200 {

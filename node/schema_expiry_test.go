@@ -21,7 +21,7 @@ func TestFieldsExpireByThemselves(t *testing.T) {
 		nodes[2].call("PATCH", "/v1/subjects/"+d.ID, `{"fields":{"birth_date":"1815-12-10"},"ttl":{"birth_date":"2h"}}`).want(t, 200, "")
 		nodes[2].call("PATCH", "/v1/subjects/"+d.ID, `{"fields":{"national_id":"77"},"ttl":"30m"}`).want(t, 200, "")
 		shown := func(h *testNode, id string) string {
-			body := h.call("GET", "/v1/subjects/"+id, "").body
+			body := h.call("GET", "/v1/subjects/"+id, "", "Cloakroom-Consistency", "lease").body // by the time of this replica
 			var names []string
 			for _, name := range []string{"display_name", "email", "phone", "birth_date", "national_id"} {
 				if strings.Contains(body, `"`+name+`"`) {

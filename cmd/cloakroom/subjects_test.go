@@ -26,31 +26,23 @@ func TestResolvePrintsTheRestAndExitsWith3IfSomeIDsAreUnavailable(t *testing.T) 
 	}
 }
 
-// A node may lack a recent deposit, so an id counts as missing only after a linearizable read.
-func TestMissingIDsAreReadAgainLinearizably(t *testing.T) {
+func TestGetAsksForLessOnlyIfItIsToldTo(t *testing.T) {
 	t.Parallel()
 	server := clienttest.Start(t)
-	const late, gone = "00000000-0000-4000-8000-00000000000a", "00000000-0000-4000-8000-00000000000b"
+	const id = "00000000-0000-4000-8000-00000000000a"
 	server.Hook(func(w http.ResponseWriter, r *http.Request) bool {
-		sure := r.Header.Get("Cloakroom-Consistency") == "linearizable"
-		switch {
-		case r.Method == "POST" && sure:
-			fmt.Fprintf(w, `{"subjects":{%q:{"display_name":"Ada"}},"missing":[%q]}`, late, gone)
-		case r.Method == "POST":
-			fmt.Fprintf(w, `{"subjects":{},"missing":[%q,%q]}`, late, gone)
-		case sure:
-			fmt.Fprintf(w, `{"id":%q,"version":"1","fields":{"display_name":"Ada"}}`, late)
-		default:
-			clienttest.Problem(w, 404, "not-found")
+		name := "Current"
+		if r.Header.Get("Cloakroom-Consistency") == "lease" {
+			name = "Stale"
 		}
+		fmt.Fprintf(w, `{"id":%q,"version":"1","fields":{"display_name":%q}}`, id, name)
 		return true
 	})
-	code, stdout, stderr := runInProcess("", "--addr", server.URL, "resolve", "--field", "display_name", late, gone)
-	if code != 0 || !strings.Contains(stdout, "Ada") || !strings.Contains(stderr, "1 of 2 ids are not known") {
-		t.Errorf("resolve: %d %s %s", code, stdout, stderr)
-	}
-	if code, stdout, stderr = runInProcess("", "--addr", server.URL, "get", late); code != 0 || !strings.Contains(stdout, "Ada") {
-		t.Errorf("get: %d %s %s", code, stdout, stderr)
+	for flag, want := range map[string]string{"--json": "Current", "--linearizable": "Current", "--linearizable=false": "Stale"} {
+		code, stdout, stderr := runInProcess("", "--addr", server.URL, "get", flag, id)
+		if code != 0 || !strings.Contains(stdout, want) {
+			t.Errorf("get %s: %d %s %s, want %s", flag, code, stdout, stderr, want)
+		}
 	}
 }
 

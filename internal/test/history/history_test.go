@@ -116,6 +116,17 @@ func TestAStaleReadIsValidOnlyAsALeaseRead(t *testing.T) {
 	}
 }
 
+func TestAConfirmedReadMayNotMissAnAcknowledgedSubject(t *testing.T) {
+	for _, confirmed := range []bool{false, true} {
+		missing := lease(3, 4, Gone, 0)
+		missing.Confirmed = confirmed
+		faults := Check([]Operation{write(1, 2, 1, 1), missing}, Bounds{Lease: 100})
+		if rejected := len(faults) > 0; rejected != confirmed {
+			t.Errorf("confirmed is %v, and the faults are %v", confirmed, faults)
+		}
+	}
+}
+
 func TestCheckRejectsMalformedHistories(t *testing.T) {
 	for name, ops := range map[string][]Operation{
 		"no verb":                    {{State: 1}},

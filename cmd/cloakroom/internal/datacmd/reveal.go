@@ -67,11 +67,7 @@ the end. After any other refusal it stops, names the last line, and exits with 1
 			q.Fields = []string{r.field}
 			reader := newResolver(nodes, nil, q.Fields)
 			r.resolve = func(ids []cloakroom.Pseudonym) (*client.Resolved, error) {
-				got, err := reader.resolveAll(c.Context(), ids, q, io.Discard)
-				if err == nil {
-					confirmMissing(c.Context(), reader, got, q)
-				}
-				return got, err
+				return reader.resolveAll(c.Context(), ids, q, io.Discard)
 			}
 			r.out, r.warnings = cli.Escape(env.Out), env.Err
 			return r.copy(in)

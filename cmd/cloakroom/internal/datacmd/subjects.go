@@ -183,10 +183,6 @@ func queryFlags(c *cobra.Command, q *client.Query) {
 	c.Flags().StringSliceVar(&q.Fields, "field", nil, "field to read; may be given several times")
 	c.Flags().StringVar(&q.Purpose, "purpose", "", "what the values are for")
 	c.Flags().StringVar(&q.After, "after", "", "index of a deposit that must be seen, as deposit --json prints it")
-	c.Flags().BoolFunc("linearizable", "confirm with a majority that nothing newer exists", func(string) error {
-		q.Level = cloakroom.Linearizable
-		return nil
-	})
 }
 
 func resolveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -196,13 +192,16 @@ func resolveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Use:   "resolve --field FIELD [ID…]",
 		Short: "Turn pseudonyms into values",
 		Long: `Resolve prints the values of the named fields for each pseudonym, given as arguments or
-one per line on standard input. It asks a majority of replicas before it treats an id as
-unknown, and prints the number of unknown ids on standard error.`,
+one per line on standard input. It prints the number of unknown ids on standard error.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			return runResolve(c.Context(), env, dialer, args, q, &keys)
 		},
 	}
 	queryFlags(c, &q)
+	c.Flags().BoolFunc("linearizable", "confirm with a majority that nothing newer exists", func(string) error {
+		q.Level = cloakroom.Linearizable
+		return nil
+	})
 	keys.Add(c, Opens|OnePerson)
 	c.Flags().StringVar(&q.Form, "form", "", "\"masked\" for masked values")
 	return env.JSONFlag(c)
@@ -293,6 +292,7 @@ func resolvedTable(ids []cloakroom.Pseudonym, got *client.Resolved, fields []str
 func getCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var keys KeyFlags
 	q := client.Query{SealContext: keys.Context}
+	var linearizable bool
 	c := &cobra.Command{
 		Use:   "get ID",
 		Short: "Print one subject",
@@ -313,6 +313,7 @@ func getCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 				return err
 			}
 			defer server.Close()
+			q.AllowStale = !linearizable
 			found, err := server.Get(c.Context(), ids[0], q)
 			if err != nil {
 				return err
@@ -323,6 +324,7 @@ func getCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	}
 	keys.Add(c, Opens|OnePerson)
 	queryFlags(c, &q)
+	c.Flags().BoolVar(&linearizable, "linearizable", true, "confirm with a majority that nothing newer exists; =false also works during an election")
 	return env.JSONFlag(c)
 }
 
