@@ -471,7 +471,7 @@ for (const [how, again] of Object.entries({
 
 test("a second sign-up with the address of the first is refused, and an empty one is not the first", async () => {
   const { page, open, mint, save, saved, refused, renewable, pass } = await visitForm();
-  const minted = await mint(undefined, write);
+  const minted = await mint(undefined, { ...write, provisional: false });
   await open(form(minted, renewable()));
   await save({ display_name: "Alma", email: "family@example.org" });
   await page.evaluate("document.forms[0].reset()");
@@ -479,6 +479,15 @@ test("a second sign-up with the address of the first is refused, and an empty on
   await refused({}, /could not be saved/);
   await refused({ display_name: "Boris", email: "family@example.org" }, /correct the marked fields/);
   assert.deepEqual([saved().length, (await stored(minted.id)).display_name], [1, "Alma"]);
+});
+
+test("a sign-up that is not provisional succeeds although its first answer was lost", async (t) => {
+  const { open, mint, save, last } = await visitForm();
+  const minted = await mint(undefined, { ...write, provisional: false });
+  const lossy = await proxy(t, (send) => send().then(() => "no JSON"));
+  await open(form(minted, `cloak-nodes="${lossy.origin} ${node}"`));
+  await save({ display_name: "Alma" });
+  assert.deepEqual([last(), await stored(minted.id)], [minted.id, { display_name: "Alma" }]);
 });
 
 test("a sign-up that the application erased is stored again without an edit", async () => {
