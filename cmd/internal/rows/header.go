@@ -151,6 +151,10 @@ func (h *header) describeUnused(cfg *Config) string {
 			columns[i], fields = "", slices.DeleteFunc(fields, func(name string) bool { return name == s.field })
 		}
 	}
+	fields = slices.DeleteFunc(fields, func(name string) bool {
+		column, given := cfg.Columns[name]
+		return given && column == "" // left out on purpose
+	})
 	columns = slices.DeleteFunc(columns, func(name string) bool { return !columnLike.MatchString(name) })
 	if h.matches < 2 || len(columns) == 0 {
 		return ""
