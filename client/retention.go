@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// SchemaPreview says which stored values a schema would end early or retire.
+// SchemaPreview says which stored values a schema would end early, retire, or leave with their old expiry.
 type SchemaPreview struct {
 	Fields    []FieldPreview `json:"fields"`    // the fields whose retention does not apply to stored values yet
 	Estimated bool           `json:"estimated"` // the numbers come from a sample
 
+	Longer     []LongerPreview   `json:"longer,omitempty"`     // the fields whose retention it makes longer
 	Retired    []RetirePreview   `json:"retired,omitempty"`    // the live fields that it retires
 	Restorable []RestorableField `json:"restorable,omitempty"` // retired fields that can still be restored, but that it leaves retired
 	Index      IndexPreview      `json:"index,omitzero"`       // zero if the search index does not grow, or the node is too old to say
@@ -21,6 +22,16 @@ type SchemaPreview struct {
 type IndexPreview struct {
 	Bytes  int64    `json:"bytes"`             // at least so much, on the node with the most replicas
 	NoRoom []string `json:"no_room,omitempty"` // the nodes that have too little left
+}
+
+// LongerPreview describes a field whose retention a schema makes longer. Stored values keep their expiry until they are
+// written again.
+type LongerPreview struct {
+	Name      string    `json:"name"`
+	Kept      int       `json:"kept"`               // values that expire before the new retention would end them
+	First     time.Time `json:"first,omitzero"`     // when the first of them expires
+	Uncounted bool      `json:"uncounted,omitzero"` // a shard did not answer, so Kept and First are zero
+	TTL       string    `json:"ttl,omitempty"`      // if not empty, a write renews a value only with this ttl
 }
 
 // RetirePreview describes a field that a schema retires.

@@ -24,7 +24,8 @@ type SchemaField struct {
 	Lines        bool            `json:"lines,omitzero"`      // a text may hold line breaks
 	Retired      bool            `json:"retired,omitempty"`
 
-	// RetentionFrom is "collection" or "last_write". In an answer, empty means "last_write".
+	// RetentionFrom is "collection" or "last_write". In an answer, empty means "last_write". In a change, empty keeps a
+	// stored field's setting, and gives a new field "last_write".
 	RetentionFrom string `json:"retention_from,omitempty"`
 
 	// Search is "exact", "partial", or "" if people cannot be found by this field.
@@ -34,7 +35,8 @@ type SchemaField struct {
 	// Unchecked means that older values of a unique field may have duplicates. The next
 	// change of the schema checks them.
 	Unchecked bool `json:"unchecked,omitzero"`
-	// Compare is "canonical" or "". It says which values are equal for Unique and [Search.Equals].
+	// Compare says which values are equal for Unique and [Search.Equals]. In an answer it is "canonical" or "". In a change,
+	// "none" turns it off, and "" keeps the setting, except that a field that becomes unique gets "canonical".
 	Compare string `json:"compare,omitempty"`
 	// Region is a country such as DE. A phone field with one takes numbers in national form.
 	Region string `json:"region,omitempty"`

@@ -484,6 +484,7 @@ paths:
           description: "The requested fields that have a value."
           headers:
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+            Cloakroom-Renew: { $ref: "#/components/headers/Cloakroom-Renew" }
             Cloakroom-Withheld: { $ref: "#/components/headers/Cloakroom-Withheld" }
             ETag: { $ref: "#/components/headers/ETag" }
           content:
@@ -1741,6 +1742,12 @@ components:
     Cache-Control: { description: "The answer must not be cached.", required: true, schema: { type: string, const: no-store } }
     ETag: { description: "The quoted version.", required: true, schema: { type: string, pattern: '^"[0-9a-f]{16}"$' } }
     Cloakroom-Index: { description: "Opaque; give it to readers that must see this write.", schema: { type: string, minLength: 1, maxLength: 1536 } }
+    Cloakroom-Renew:
+      description: >-
+        The returned fields whose life a write would extend by a tenth of their retention or more, separated by commas, or `-`
+        if there are none. A list of over 128 bytes is cut, and ends with `*`. The header is absent beside `Cloakroom-Withheld`,
+        for masked values, and at the browser listener.
+      schema: { type: string, minLength: 1, maxLength: 130 }
     Cloakroom-Withheld:
       description: >-
         The fields that the request has named, and that the grant or the purpose does not cover, separated by commas.
@@ -2463,6 +2470,7 @@ components:
       properties:
         estimated: { type: boolean, description: "The numbers come from a sample." }
         fields: { type: array, items: { $ref: "#/components/schemas/FieldPreview" } }
+        longer: { type: array, items: { $ref: "#/components/schemas/LongerPreview" }, description: "The fields whose retention the schema makes longer." }
         retired: { type: array, items: { $ref: "#/components/schemas/RetirePreview" }, description: "The live fields that the schema retires." }
         restorable: { type: array, items: { $ref: "#/components/schemas/RestorableField" }, description: "The retired fields that the schema could restore, but does not." }
         index: { $ref: "#/components/schemas/IndexPreview" }
@@ -2473,6 +2481,16 @@ components:
       properties:
         bytes: { type: integer, description: "At least so much, on the node with the most replicas." }
         no_room: { type: array, items: { type: string }, description: "The nodes that have too little left." }
+    LongerPreview:
+      type: object
+      description: "Stored values keep their expiry until they are written again."
+      required: [name, kept]
+      properties:
+        name: { type: string }
+        kept: { type: integer, description: "Values that expire before the new retention would end them." }
+        first: { type: string, format: date-time, description: "When the first of them expires." }
+        uncounted: { type: boolean, description: "A shard did not answer, so `kept` is 0." }
+        ttl: { type: string, description: "If present, a write renews a value only with this `ttl`." }
     RetirePreview:
       type: object
       required: [name, stored]
@@ -2533,8 +2551,8 @@ components:
           enum: [collection, last_write]
           description: |
             Whether the retention counts from the field's first value or from its last write. If you leave it out, a
-            field keeps its setting, and a new one gets `collection`. An answer without it means `last_write`.
-        max_retention: { type: string, description: "How long a value may be kept. A PUT also takes d, w and y (365 days); m means minutes.", examples: [8760h, 2y] }
+            field keeps its setting, and a new one gets `last_write`. An answer without it means `last_write`.
+        max_retention: { type: string, description: "How long a value may be kept. A PUT also takes d, w and y (365 days). It refuses 6m, which looks like months: write 182d, or 6m0s for minutes.", examples: [8760h, 2y] }
         max_bytes: { type: integer, description: "The size limit of one value, which can never shrink. If omitted, an existing field keeps its limit and a new one gets the type's." }
         lines: { type: boolean, description: "Values of this text field may hold line breaks, LF or CR LF. It cannot be turned off again." }
         search: { type: string, enum: [exact, partial], description: "`exact` allows a search with `equals`, and `partial` also one with `contains`. Leaving it out turns it off." }
@@ -2546,11 +2564,12 @@ components:
             may not write it. Leaving it out turns it off.
         compare:
           type: string
-          enum: [canonical]
+          enum: [canonical, none]
           description: |
-            `unique` and `equals` also ignore invisible characters, widths, extra spaces, and whether a domain is in
+            With `canonical`, `unique` and `equals` also ignore invisible characters, widths, extra spaces, and whether a domain is in
             Punycode. It is for text and email. Turning it on gets 422 if a unique field would have
-            duplicates. Leaving it out turns it off.
+            duplicates. `none` turns it off, and no answer has that value. If you leave it out, a field that becomes
+            unique gets `canonical`, and any other keeps its setting.
         region: { type: string, pattern: "^[A-Z]{2}$", description: "The country of a phone field, such as DE. Writes and searches then take the national form, and the node stores E.164. Leaving it out turns it off." }
         retired: { type: boolean, description: "The field no longer accepts values." }
     Exchanged:
@@ -2736,6 +2755,9 @@ components:
                   field: { type: string }
                   values: { type: integer }
                   first: { type: string, format: date-time, description: "When the first of them expires." }
+                  outdated: { type: integer, description: "How many of them have the expiry of an earlier, shorter retention." }
+                  shortened: { type: integer, description: "How many of them a shorter retention will end earlier." }
+                  from: { type: string, format: date-time, description: "When that retention starts to apply." }
         no_budget: { type: array, items: { type: string }, description: "Live principals that may read any number of people." }
         ledger: { type: integer, description: "Erasures of subjects and fields in this node's replica of the directory; 0 without such a replica." }
         backup: { $ref: "#/components/schemas/LastBackup" }

@@ -30,7 +30,7 @@ func DevConfig(token []byte) Config {
 func defaultSchema() []directory.Field {
 	const year = 365 * 24 * time.Hour
 	field := func(name string, typ fieldtype.Type, purposes ...string) directory.Field {
-		return directory.Field{Name: name, Type: typ, Purposes: purposes, MaxRetention: 10 * year}
+		return directory.Field{Name: name, Type: typ, Purposes: purposes, MaxRetention: 10 * year, RetentionFrom: directory.LastWrite}
 	}
 	return []directory.Field{
 		field("display_name", fieldtype.Text, "display", "support"),

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -105,6 +106,9 @@ func (s *testCluster) foundOnDisk(o options) {
 	if o.level != nil {
 		path := filepath.Join(cfg.Folder, "founding.json")
 		text, err := os.ReadFile(path)
+		if *o.level == 0 { // that level has no such member
+			text = regexp.MustCompile(`,\s*"retention_from": "last_write"`).ReplaceAll(text, nil)
+		}
 		earlier := strings.NewReplacer(fmt.Sprint(`"level": `, directory.Level), fmt.Sprint(`"level": `, *o.level),
 			`"strict": true`, fmt.Sprint(`"strict": `, *o.level > 0))
 		s.must(errors.Join(err, os.WriteFile(path, []byte(earlier.Replace(string(text))), 0o600)))

@@ -27,7 +27,7 @@ func startRetentionNode(t *testing.T) *retentionNode {
 		allowEvents(cfg)
 		cfg.Now, cfg.Uptime, cfg.Shards = a.wall.now, a.up.now, 1
 		cfg.Schema[0].MaxRetention, cfg.Schema[0].RetentionFrom = 10*time.Hour, directory.LastWrite
-		cfg.Schema[1].MaxRetention = 10 * time.Hour
+		cfg.Schema[1].MaxRetention, cfg.Schema[1].RetentionFrom = 10*time.Hour, directory.Collection
 	})
 	return a
 }
@@ -277,8 +277,8 @@ func TestARetentionChangeThatNeedsApprovalIsRefusedWithItsEffects(t *testing.T) 
 		h.deposit("{" + nameAndEmail + "}")
 		for schema, want := range map[string]string{
 			h.schemaWithRetention("100h"): "1 expire earlier",
-			strings.Replace(h.schemaWithRetention("87600h"), "collection", "last_write", 1): "counts its retention from last_write",
-			strings.Replace(h.schemaWithRetention("87600h"), "collection", "birth", 1):      "must be collection or last_write",
+			strings.Replace(h.schemaWithRetention("87600h"), "last_write", "collection", 1): "counts its retention from collection",
+			strings.Replace(h.schemaWithRetention("87600h"), "last_write", "birth", 1):      "must be collection or last_write",
 		} {
 			if got := h.call("PUT", "/v1/schema", schema); got.status == 200 || !strings.Contains(got.body, want) {
 				t.Errorf("got %d %s, want a refusal with %q", got.status, got.body, want)

@@ -53,7 +53,7 @@ func TestStaffFindNamesAndNumbersAtEveryNode(t *testing.T) {
 			}
 		}
 		// A new comparison rebuilds every index.
-		nodes[0].changeField("email", map[string]any{"compare": nil}).want(t, 200, "")
+		nodes[0].changeField("email", map[string]any{"compare": "none"}).want(t, 200, "")
 		queries[hasEmail("Maeve@xn--bcher-kva.example")] = nil
 		for _, h := range nodes {
 			h.wantFound(hasEmail("maeve@bücher.example"), only(maeve), linearizable...)
@@ -212,7 +212,7 @@ func TestChangingAUniqueFieldsComparisonWhileWritersRunStoresNoDuplicate(t *test
 				}
 			})
 		}
-		for _, compare := range []any{"canonical", nil, "canonical", nil} {
+		for _, compare := range []any{"canonical", "none", "canonical", "none"} {
 			before := stored.Load()
 			await(t, "writes succeed", func() bool { return stored.Load() > before+10 })
 			if a := h.changeField("email", map[string]any{"compare": compare}); a.status != 200 {

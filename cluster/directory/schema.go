@@ -28,6 +28,7 @@ type Field struct {
 	Lines        bool                  `json:"lines,omitempty"`         // a text may hold line breaks; since cluster level 1
 
 	// Since cluster level 1. In a SetSchema an empty RetentionFrom keeps the old one, and a new field gets Collection.
+	// That rule replays old logs: a node names LastWrite for a new field before it proposes the command.
 	// The directory maintains Cuts and Undated itself.
 	RetentionFrom RetentionFrom `json:"retention_from,omitempty"` // empty: LastWrite
 	Cuts          []Cut         `json:"cuts,omitempty"`

@@ -2,6 +2,7 @@ package dates
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"regexp"
 	"strconv"
@@ -67,4 +68,16 @@ func FormatDuration(d time.Duration) string {
 		return strconv.Itoa(int(d/Year)) + "y"
 	}
 	return strconv.Itoa(int(d/Day)) + "d"
+}
+
+var bareMinutes = regexp.MustCompile(`^(\d{1,3})m$`)
+
+// CheckMinutes returns an error for a retention such as 6m, which is often meant as months.
+func CheckMinutes(retention string) error {
+	m := bareMinutes.FindStringSubmatch(retention)
+	if m == nil {
+		return nil
+	}
+	n, _ := strconv.Atoi(m[1]) // at most three digits
+	return fmt.Errorf("%dm means %[1]d minutes: write %dd for months, or %[1]dm0s for minutes", n, n*365/12)
 }

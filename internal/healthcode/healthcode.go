@@ -71,6 +71,7 @@ const (
 	BusyPrincipal
 	SearchIndex
 	Unclaimed
+	Retention
 	NodeTooSmall
 	Capacity
 	Ledger

@@ -7,6 +7,7 @@ type Expiring struct {
 	Counted time.Time       `json:"counted,omitzero"` // zero until the node has counted every shard
 	Fields  []ExpiringField `json:"fields,omitempty"` // only those with such values
 
+	Schema    uint32    `json:"-"` // the epoch of the schema by which the node has counted
 	Unclaimed Unclaimed `json:"-"` // of the same count; the status has it only at the operator port
 }
 
@@ -22,4 +23,8 @@ type ExpiringField struct {
 	Field  string    `json:"field"`
 	Values int       `json:"values"`
 	First  time.Time `json:"first"` // when the first of them expires
+
+	Outdated  int       `json:"outdated,omitzero"`  // those of Values that have the expiry of an earlier, shorter retention
+	Shortened int       `json:"shortened,omitzero"` // those of Values that a shorter retention will end earlier
+	From      time.Time `json:"from,omitzero"`      // when that retention begins to apply
 }

@@ -18,6 +18,7 @@ func (c *Cluster) addWarnings(r *Report) {
 		r.addFinding(healthcode.Unclaimed, "", "nearly none of the latest sign-ups was claimed; "+UnclaimedText(c.Unclaimed),
 			"make your application claim each sign-up, and claim the people of its recent rows now")
 	}
+	c.warnOfRetention(r)
 	switch members := c.topology().Members(); {
 	case c.replication() == 1:
 		r.addFinding(healthcode.NoRedundancy, "", "cluster.replication is 1, so each shard stops with its node", "drain a node before you stop it")
@@ -72,6 +73,24 @@ func (c *Cluster) isReportedAsProblem(r *Report, node string, w sysapi.Warning) 
 		return c.checkup(node).Refusal == "audit-unavailable"
 	}
 	return w.Is(healthcode.MemoryFull, healthcode.ReplicaStopped, healthcode.WritesRefused)
+}
+
+// warnOfRetention reports the values that expire within 30 days because of a change of the schema.
+func (c *Cluster) warnOfRetention(r *Report) {
+	if c.Expiring == nil {
+		return
+	}
+	for _, f := range c.Expiring.Fields {
+		if f.Outdated > 0 {
+			text := fmt.Sprintf("%d values of %s expire within 30 days, because they were written before its retention became longer", f.Outdated, f.Field)
+			r.addFinding(healthcode.Retention, "", text,
+				`to keep them, write them again with export and import --update, as "Lengthen a retention" in docs/govern/retention.md says`)
+		}
+		if f.Shortened > 0 {
+			text := fmt.Sprintf("the shorter retention of %s applies from %s, and ends %d values within 30 days", f.Field, f.From.Format(time.RFC3339), f.Shortened)
+			r.addFinding(healthcode.Retention, "", text, "to keep them, apply the former retention with `cloakroom schema sync` before that time")
+		}
+	}
 }
 
 // UnclaimedText says how many people wait for a claim.

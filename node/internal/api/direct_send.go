@@ -17,6 +17,8 @@ func (x *exchange) sendDirect(status int, contentType []string, now time.Time) e
 	h = appendField(h, "Cache-Control", noStore)
 	h = appendField(h, "Cloakroom-Index", x.directHeader["Cloakroom-Index"])
 	delete(x.directHeader, "Cloakroom-Index") // net/http sorts the fields, and all others come last
+	h = appendField(h, httpspec.RenewHeader, x.directHeader[httpspec.RenewHeader])
+	delete(x.directHeader, httpspec.RenewHeader)
 	h = appendField(h, httpspec.RequestIDHeader, x.echo)
 	h = appendField(h, httpspec.WithheldHeader, x.directHeader[httpspec.WithheldHeader])
 	delete(x.directHeader, httpspec.WithheldHeader)

@@ -63,6 +63,7 @@ type exchange struct {
 	plain     []byte   // an answer without values, headroom in front
 	tagText   [80]byte // memory for the text of tag and location
 
+	renew        [1]string
 	withheld     [1]string
 	withheldText [maxWithheld + len(",*,")]byte
 

@@ -180,6 +180,9 @@ type SubjectReply struct {
 
 	// Lapsed says that a value has expired since the subject got this version. Set it after Begin.
 	Lapsed bool
+
+	renew     []byte // the names for the header Cloakroom-Renew, each with a comma after it; nil for no header
+	renewText [maxWithheld + len(",*,")]byte
 }
 
 // NewSubjectReply takes guarded memory for one answer. The server makes its

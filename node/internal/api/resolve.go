@@ -79,6 +79,7 @@ func handleGet(x *exchange) error {
 		x.req.Level = cloakroom.Linearizable // forms are filled from the answer
 	}
 	reply := &x.subjectReply
+	reply.renew = nil
 	if err := reply.begin(x.ctx, x.server.pool, 2<<10, false); err != nil {
 		return err
 	}
@@ -93,6 +94,7 @@ func handleGet(x *exchange) error {
 	if x.unchanged(reply) {
 		return x.send(http.StatusNotModified, nil, x.begin())
 	}
+	x.setRenew(reply)
 	return x.send(http.StatusOK, typeJSON, reply.buf)
 }
 

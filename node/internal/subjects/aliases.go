@@ -53,11 +53,7 @@ func NewAnnouncer(s *Service, feed *Feed) *Announcer {
 	return &Announcer{Config: s.expiry, Schedules: &feed.Schedules}
 }
 
-// ParseSchema reads the fields of a schema as [Service.SetSchema] does.
+// ParseSchema reads the fields of a new cluster's schema as [Service.SetSchema] does.
 func ParseSchema(document []byte) ([]directory.Field, error) {
-	change, err := schema.Parse(document)
-	if err != nil {
-		return nil, err
-	}
-	return change.Fields, nil
+	return schema.ParseFirst(document)
 }

@@ -54,6 +54,7 @@ func (s *Service) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 		return err
 	}
 	version = s.store.VersionIn(r.domain, version)
+	from.listRenewals(reply, s.now())
 	securemem.Do(func() { err = from.decryptSubject(id, version, reply) })
 	return err
 }

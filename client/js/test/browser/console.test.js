@@ -156,7 +156,7 @@ test("an officer finds a person, sees who has read them, and erases them", async
     ),
   );
   await press(page, "Privacy", "link");
-  await sees(page, "2 years from collection");
+  await sees(page, "2 years from the last write");
   const marker = toMarker(ada.id);
   for (const text of [marker, `@${marker.toUpperCase()}`, `${marker}@people.invalid`]) {
     await type(page, "E-mail address, pseudonym or marker", text);
@@ -376,7 +376,7 @@ test("two people who share an address in one domain are not called one person", 
     await api("shop", "POST", "subjects", { fields: { display_name, email: "family@example.org" } });
   const page = await open(t, "auditor", "officer");
   await press(page, "Privacy", "link");
-  await sees(page, "2 years from collection"); // the form needs the schema
+  await sees(page, "2 years from the last write"); // the form needs the schema
   await type(page, "E-mail address, pseudonym or marker", "family@example.org");
   await press(page, "Find");
   await sees(page, "2 pseudonyms were found");

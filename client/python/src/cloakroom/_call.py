@@ -66,6 +66,8 @@ class Answer:
     names: Sequence[str] = ()
     """Instead of `body`: the text of `Call.field` for each person."""
     withheld: Sequence[str] = ()
+    renew: str | None = None
+    """The header Cloakroom-Renew."""
 
 
 def encode(**members: object) -> bytes:
@@ -110,7 +112,8 @@ def read_answer(response: HTTPResponse, call: Call, address: str) -> Answer:
     if body.get(call.expect) is None:
         raise bad_answer(response.status, address)
     withheld = response.getheader("Cloakroom-Withheld", "").replace(",", " ").split()
-    return Answer(response.status, response.getheader("Cloakroom-Index"), body, retry_after, withheld=withheld)
+    index, renew = response.getheader("Cloakroom-Index"), response.getheader("Cloakroom-Renew")
+    return Answer(response.status, index, body, retry_after, withheld=withheld, renew=renew)
 
 
 def plain_names(body: bytes, field: str, count: int) -> list[str] | None:

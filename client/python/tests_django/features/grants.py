@@ -36,7 +36,7 @@ class Grants:
     def setUpClass(cls):
         super().setUpClass()
         cls.folder = folder = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        schema = Path("schema.yaml").read_text().replace("last_name,", "last_name, retention_from: last_write,")
+        schema = Path("schema.yaml").read_text()
         schema = schema.replace("[shop]", "[shop, support, billing]")
         schema = schema.replace("email, purposes: [shop, support,", "email, purposes: [shop,")
         schema = re.sub("(last_name,.*), billing]", r"\1]", schema)

@@ -75,16 +75,18 @@ class Sync(OwnNode, TransactionTestCase):
                 self.assertRaisesRegex(ImproperlyConfigured, "own node", write)
             self.assertEqual(fresh(ada).email, "ada@example.org")
 
-    def test_saves_and_logins_renew_the_retention(self):
-        schema = self.node.client._send(Call("GET", "/v1/schema", {}, expect="fields")).body
-        schema["fields"][0]["retention_from"] = "last_write"
-        self.node.client._send(Call("PUT", "/v1/schema", {}, encode(**schema), expect="fields"))
-        _schema.cache_clear()
-        self.addCleanup(_schema.cache_clear)
+    def test_saves_and_logins_renew_only_after_a_tenth_of_the_retention(self):
         ada = customer("ada")
-        for act in fresh(ada).save, lambda: ada.save(update_fields=["username"]), lambda: self.client.force_login(ada):
+
+        def patches(act):
             with requests() as calls:
                 act()
-            self.assertEqual(
-                [call.body for call in calls if call.method == "PATCH"], [b'{"fields":{"username":"ada"}}']
-            )
+            return [call.body for call in calls if call.method == "PATCH"]
+
+        for act in fresh(ada).save, lambda: ada.save(update_fields=["username"]), lambda: self.client.force_login(ada):
+            self.node.client.update(ada.pseudonym, {"username": "ada"}, ttl="335d")  # as 30 of 365 days after a write
+            self.assertEqual(patches(act), [])
+            self.node.client.update(ada.pseudonym, {"username": "ada"}, ttl="325d")
+            (renewal,) = patches(act)
+            self.assertIn(b'"username":"ada"', renewal)
+            self.assertEqual(patches(act), [])

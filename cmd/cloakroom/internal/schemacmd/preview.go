@@ -22,8 +22,9 @@ func previewCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 each field that schema apply would retire, with the number of its values. With
 access.strict, a shorter retention applies to stored values 24 hours after schema apply.
 Preview counts the values that would expire early, also for a change that was applied
-and is still waiting for that time. It also estimates the memory of a new search index, and
-names the nodes that have no room for it.`,
+and is still waiting for that time. For a longer retention, it counts the values that
+keep their old expiry. It also estimates the memory of a new search index, and names the
+nodes that have no room for it.`,
 		Args: cli.WantArgs(1, "want the file with the schema, - for standard input"),
 		RunE: func(c *cobra.Command, args []string) error { return runPreview(c.Context(), env, dialer, args[0]) },
 	})
@@ -39,7 +40,6 @@ func runPreview(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path 
 		return err
 	}
 	defer server.Close()
-	warnOfMinutes(env.Err, document)
 	warnOfSealedRenames(ctx, env.Err, server, document)
 	preview, err := server.PreviewSchema(ctx, document)
 	switch {
@@ -47,7 +47,7 @@ func runPreview(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path 
 		return err
 	case env.JSON:
 		return cli.PrintJSON(env.Out, preview)
-	case len(preview.Fields) == 0 && len(preview.Retired) == 0:
+	case len(preview.Fields) == 0 && len(preview.Retired) == 0 && len(preview.Longer) == 0:
 		fmt.Fprintln(env.Out, "No stored value expires earlier. A shorter retention would reach them only with access.strict.")
 	}
 	if preview.Index.Bytes > 0 {
@@ -77,7 +77,29 @@ func printPreview(w io.Writer, preview client.SchemaPreview) {
 		fmt.Fprintf(w, "%s: %d of %d stored values expire earlier, %d of them at %s\n",
 			f.Name, f.Shortened, f.Stored, f.Hidden, f.From.Format(time.RFC3339))
 	}
+	for _, f := range preview.Longer {
+		printLonger(w, f)
+	}
 	if preview.Estimated {
 		fmt.Fprintln(w, "These numbers are estimated from a sample.")
 	}
+}
+
+// printLonger says that the stored values of a field keep their expiry, and how to renew them.
+func printLonger(w io.Writer, f client.LongerPreview) {
+	switch {
+	case f.Uncounted:
+		fmt.Fprintf(w, "%s: stored values keep their expiry. They could not be counted.\n", f.Name)
+	case f.Kept == 0:
+		fmt.Fprintf(w, "%s: no stored value needs a renewal.\n", f.Name)
+		return
+	default:
+		fmt.Fprintf(w, "%s: %d stored values keep their expiry, and the first ends at %s.\n", f.Name, f.Kept, f.First.Format(time.RFC3339))
+	}
+	ttl := ""
+	if f.TTL != "" {
+		ttl = " --ttl " + f.TTL
+	}
+	fmt.Fprintf(w, "  To renew them after the change, list their pseudonyms in people.csv, and run:\n"+
+		"  cloakroom export people.csv --field %s | cloakroom import - --id pseudonym --update --ignore-unknown%s\n", f.Name, ttl)
 }

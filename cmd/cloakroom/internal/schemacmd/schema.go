@@ -20,6 +20,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/schemafile"
 	"cloakroom/internal/charset"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/kdf"
 	"cloakroom/internal/ui/cli"
@@ -69,7 +70,6 @@ func runApply(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path st
 		return err
 	}
 	defer server.Close()
-	warnOfMinutes(env.Err, document)
 	counting, cancel := context.WithTimeout(ctx, 10*time.Second) // a shard that is down must not hold up the change
 	defer cancel()
 	warnOfSealedRenames(counting, env.Err, server, document)
@@ -85,7 +85,13 @@ func runApply(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path st
 	return printSchema(env, document)
 }
 
+var errNoSchema = errors.New("read schema: the answer is not what the API promises: is this a Cloakroom server?")
+
 func printSchema(env *cli.Env, document json.RawMessage) error {
+	document, err := schemafile.ForFile(document)
+	if err != nil {
+		return errNoSchema
+	}
 	if env.JSON {
 		return cli.PrintJSON(env.Out, document)
 	}
@@ -105,7 +111,7 @@ func printSchema(env *cli.Env, document json.RawMessage) error {
 		}
 	}
 	if json.Unmarshal(document, &schema) != nil {
-		return fmt.Errorf("read schema: the answer is not what the API promises: is this a Cloakroom server?")
+		return errNoSchema
 	}
 	rows := [][]string{{"number", "name", "type", "max retention", "purposes", "retention from", "search", ""}}
 	for _, f := range schema.Fields {
@@ -122,7 +128,7 @@ func printSchema(env *cli.Env, document json.RawMessage) error {
 		if f.Unique {
 			search = cmp.Or(f.Search, "exact") + ", unique"
 		}
-		if f.Compare != "" {
+		if f.Compare == "canonical" {
 			search += ", " + f.Compare
 		}
 		retired := ""
@@ -161,20 +167,13 @@ func ReadJSON(env *cli.Env, path string) ([]byte, error) {
 	case schema.Fields == nil:
 		return nil, errors.New(`the schema is not an object with the list "fields"`)
 	}
-	schemafile.Warn(env.Err, schema.Fields)
-	return text, nil
-}
-
-// warnOfMinutes warns of a max_retention such as 6m, which means minutes and not months. `schema sync`
-// refuses such a value, but `schema apply` has always accepted it.
-func warnOfMinutes(w io.Writer, document []byte) {
-	var schema client.Schema
-	_ = json.Unmarshal(document, &schema) // ReadJSON has checked it
 	for _, f := range schema.Fields {
-		if err := schemafile.CheckMinutes(strings.Trim(string(f.MaxRetention), `"`)); err != nil {
-			fmt.Fprintf(w, "warning: max_retention of %s: %v\n", f.Name, err)
+		if err := dates.CheckMinutes(strings.Trim(string(f.MaxRetention), `"`)); err != nil {
+			return nil, cli.Usagef("read schema: max_retention of %s: %w", f.Name, err)
 		}
 	}
+	schemafile.Warn(env.Err, schema.Fields)
+	return schemafile.ForNode(text), nil
 }
 
 // warnOfSealedRenames warns of a new name for a sealed field, because its values are bound to the old name.

@@ -51,7 +51,6 @@ was retired in the last seven days is restored if the file names it.
       purposes: [login, newsletter]
       max_retention: 2y
       unique: true
-      compare: canonical
 
 The token needs schema-read and schema-write. With access.strict, some changes need
 a second person: run the same command again after the approval.`,
@@ -126,6 +125,11 @@ func syncOnce(ctx context.Context, server *client.Client, file *schemafile.File,
 	if err == nil && len(restorable) > 0 {
 		if plan, err = file.Merge(current, options.retire, restorable...); err == nil {
 			result.Preview, err = server.PreviewSchema(ctx, plan.Document)
+		}
+	}
+	if err == nil && len(result.Preview.Longer) == 0 { // a node of 0.12.0 does not count them
+		for _, name := range plan.Longer {
+			result.Preview.Longer = append(result.Preview.Longer, client.LongerPreview{Name: name, Uncounted: true})
 		}
 	}
 	result.Changes, result.Unlisted = append([]string{}, plan.Changes...), append([]string{}, plan.Unlisted...)

@@ -3,7 +3,6 @@ package schemafile
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,7 +51,7 @@ func readField(node ast.Node) (f client.SchemaField, err error) {
 	if err != nil || keep <= 0 {
 		return f, errorAt(retention, "max_retention of %s: %w", f.Name, dates.ErrDuration)
 	}
-	if err := CheckMinutes(scalar(retention)); err != nil {
+	if err := dates.CheckMinutes(scalar(retention)); err != nil {
 		return f, errorAt(retention, "max_retention of %s: %w", f.Name, err)
 	}
 	f.MaxRetention = mustJSON(keep.String())
@@ -60,18 +59,6 @@ func readField(node ast.Node) (f client.SchemaField, err error) {
 		f.Search = "exact"
 	}
 	return f, nil
-}
-
-var bareMinutes = regexp.MustCompile(`^(\d{1,3})m$`)
-
-// CheckMinutes returns an error for a retention such as 6m, which is often meant as months.
-func CheckMinutes(retention string) error {
-	m := bareMinutes.FindStringSubmatch(retention)
-	if m == nil {
-		return nil
-	}
-	n, _ := strconv.Atoi(m[1])
-	return fmt.Errorf("%dm means %[1]d minutes: write %dd for months, or %[1]dm0s for minutes", n, n*365/12)
 }
 
 func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
@@ -93,7 +80,7 @@ func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
 	case "search":
 		f.Search, err = oneOf(text, "exact", "partial")
 	case "compare":
-		f.Compare, err = oneOf(text, "canonical")
+		f.Compare, err = oneOf(text, canonical, noComparison)
 	case "region":
 		f.Region = text
 	case "max_bytes":

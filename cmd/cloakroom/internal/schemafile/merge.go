@@ -7,10 +7,10 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"cloakroom/client"
 	"cloakroom/internal/dates"
-	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/kdf"
 )
 
@@ -23,11 +23,13 @@ type Plan struct {
 	Changes []string
 	// Unlisted names the live fields that the file does not declare. They stay as they are.
 	Unlisted []string
+	// Longer names the fields whose max_retention grows.
+	Longer []string
 }
 
 // Merge adds the file's fields to the current schema, which is empty for a new cluster. It retires
-// only the fields named in retire. A field keeps its max_bytes, retention_from and kdf if the file leaves
-// them out. A retired field whose number is in restorable is restored if the file declares its name
+// only the fields named in retire. A field keeps its max_bytes, retention_from, compare and kdf if the file
+// leaves them out. A retired field whose number is in restorable is restored if the file declares its name
 // and type.
 func (f *File) Merge(current client.Schema, retire []string, restorable ...uint16) (Plan, error) {
 	for _, name := range retire {
@@ -46,6 +48,9 @@ func (f *File) Merge(current client.Schema, retire []string, restorable ...uint1
 			return Plan{}, fmt.Errorf("line %d: %w", f.lines[field.Name], err)
 		}
 		next.Fields, plan.Changes = append(next.Fields, field), append(plan.Changes, changes...)
+		if slices.ContainsFunc(current.Fields, func(old client.SchemaField) bool { return old.Number == field.Number && keptFor(old) < keptFor(field) }) {
+			plan.Longer = append(plan.Longer, field.Name)
+		}
 	}
 	for _, field := range current.Fields {
 		switch _, declared := f.lines[field.Name]; {
@@ -56,7 +61,7 @@ func (f *File) Merge(current client.Schema, retire []string, restorable ...uint1
 			next.Fields, plan.Unlisted = append(next.Fields, field), append(plan.Unlisted, field.Name)
 		}
 	}
-	plan.Document = mustJSON(next)
+	plan.Document = ForNode(mustJSON(next))
 	return plan, nil
 }
 
@@ -75,6 +80,8 @@ func mergeField(current client.Schema, field *client.SchemaField, restorable []u
 		return c.Name == field.Name && (!c.Retired || c.Type == field.Type && slices.Contains(restorable, c.Number))
 	})
 	if at < 0 {
+		field.RetentionFrom = cmp.Or(field.RetentionFrom, "last_write")
+		field.Compare = comparisonOf(*field, client.SchemaField{})
 		kind := field.Type
 		if field.Protection != "" {
 			kind += fmt.Sprintf(", slow (%s)", costOf(*field))
@@ -107,7 +114,8 @@ func mergeField(current client.Schema, field *client.SchemaField, restorable []u
 	compare("lines", old.Lines, field.Lines)
 	compare("search", cmp.Or(old.Search, "none"), cmp.Or(field.Search, "none"))
 	compare("unique", old.Unique, field.Unique)
-	compare("compare", cmp.Or(old.Compare, "none"), cmp.Or(field.Compare, "none"))
+	field.Compare = comparisonOf(*field, old)
+	compare("compare", cmp.Or(old.Compare, noComparison), cmp.Or(field.Compare, noComparison))
 	compare("region", cmp.Or(old.Region, "none"), cmp.Or(field.Region, "none"))
 	field.KDF = cmp.Or(field.KDF, old.KDF)
 	compare("kdf", costOf(old), costOf(*field))
@@ -117,13 +125,9 @@ func mergeField(current client.Schema, field *client.SchemaField, restorable []u
 // costOf returns the derivation of a slow field with the defaults that a node fills in.
 func costOf(f client.SchemaField) kdf.Cost { return kdf.Cost(f.KDF).WithDefaults() }
 
-// Warn warns of each slow field whose derivation is cheaper than OWASP advises for passwords, and of each unique field
-// that admits one value in several spellings.
+// Warn warns of each slow field whose derivation is cheaper than OWASP advises for passwords.
 func Warn(w io.Writer, fields []client.SchemaField) {
 	for _, f := range fields {
-		if f.Unique && f.Compare == "" && f.Type != string(fieldtype.Phone) && !f.Retired {
-			fmt.Fprintf(w, "warning: the unique field %q admits values that look the same: add `compare: canonical`\n", f.Name)
-		}
 		if cost := costOf(f); kdf.Weak(cost) && !f.Retired {
 			fmt.Fprintf(w, "warning: the cost of the slow field %q, %s, is below OWASP's minimum: "+
 				"use argon2id with memory_mib 19 and passes 2, scrypt with 32 and 3, or more\n", f.Name, cost)
@@ -133,6 +137,12 @@ func Warn(w io.Writer, fields []client.SchemaField) {
 
 // Fields returns the fields as the file declares them.
 func (f *File) Fields() []client.SchemaField { return f.fields }
+
+// keptFor returns max_retention, or 0 if it is no duration.
+func keptFor(f client.SchemaField) time.Duration {
+	keep, _ := dates.ParseDuration(strings.Trim(string(f.MaxRetention), `"`))
+	return keep
+}
 
 // retentionOf returns max_retention in a canonical form, so that equal durations have equal texts.
 func retentionOf(f client.SchemaField) string {

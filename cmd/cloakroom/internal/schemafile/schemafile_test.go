@@ -135,8 +135,45 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if again := mustParse(t, string(plan.Document)); !reflect.DeepEqual(again.fields, file.fields) {
-			t.Errorf("got %+v, want %+v", again.fields, file.fields)
+		document := strings.ReplaceAll(string(plan.Document), `"compare":""`, `"compare":"none"`)
+		if again, err := mustParse(t, document).Merge(client.Schema{}, nil); err != nil || !reflect.DeepEqual(again, plan) {
+			t.Errorf("got %s, %v, want %s", again.Document, err, plan.Document)
 		}
 	})
+}
+
+// A node of 0.12.0 has other defaults, turns an omitted compare off, and knows no compare: none.
+func TestAPlanSpellsOutTheDefaultsAndKeepsStoredSettings(t *testing.T) {
+	var current, next client.Schema
+	if err := json.Unmarshal([]byte(shown), &current); err != nil {
+		t.Fatal(err)
+	}
+	current.Fields[2].Compare = "canonical"
+	plan, err := mustParse(t, shop+`  - {name: login, type: text, purposes: [display], max_retention: 1y, unique: true}
+  - {name: code, type: text, purposes: [display], max_retention: 1y, unique: true, compare: none, retention_from: collection}
+`).Merge(current, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(plan.Document, &next); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, f := range next.Fields {
+		got = append(got, f.RetentionFrom+"/"+f.Compare)
+	}
+	if want := []string{"/", "/canonical", "last_write/canonical", "collection/"}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAPrintedSchemaGivesAnotherClusterTheSameComparison(t *testing.T) {
+	printed, err := ForFile([]byte(shown))
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, err := mustParse(t, string(printed)).Merge(client.Schema{}, nil)
+	if err != nil || !strings.Contains(string(plan.Document), `"unique":true,"compare":""`) {
+		t.Errorf("got %s, %v", plan.Document, err)
+	}
 }

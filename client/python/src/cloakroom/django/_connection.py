@@ -161,21 +161,25 @@ def _whole_list(person: str, fields: Sequence[str], withheld: Sequence[str]) -> 
     return [*named, *_whole_list(person, rest, result.withheld)]
 
 
-def get(person: UUID, fields: Iterable[str]) -> dict[str, Any] | None:
+def get(person: UUID, fields: Collection[str] = ()) -> dict[str, Any] | None:
     """Return a person's `fields` and `version`, or {} if there is no such person, or None if the token may not ask.
 
-    After a refusal, do not ask again for a minute.
+    `renew` lists the fields whose renewal is due, or has "*" if any may be. After a refusal, do not ask again for a
+    minute.
     """
     if time.monotonic() < _refused.get(client(), 0):
         return None
-    path, headers = f"/v1/subjects/{person}?fields={','.join(fields)}", read_headers(client()._purpose, None, True)
+    path = f"/v1/subjects/{person}?fields={','.join(fields)}" if fields else f"/v1/subjects/{person}"
     try:
-        return client()._find(Call("GET", path, headers, reads=1)) or {}
+        answer = client()._send(Call("GET", path, read_headers(client()._purpose, None, True), reads=1))
     except CloakroomError as error:
+        if error.code == "not-found":
+            return {}
         if error.code != "denied":
             raise
         _refused[client()] = time.monotonic() + 60
         return None
+    return {**answer.body, "renew": (answer.renew or "*").split(",")}
 
 
 def patch(person: UUID, values: Fields, version: str | None, draft: UUID | None) -> str | None:

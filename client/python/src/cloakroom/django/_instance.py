@@ -268,12 +268,13 @@ class Person(models.Model):
         moves = person == self._origin if insert else owner not in (None, person)  # the row must keep its values
         model = self._meta.get_field("pseudonym").model
         renews = person == owner and not raw and self._renews
-        if (values or moves) and not _save.update(db, model, person, values, changed, renews) and (changed or moves):
+        renewable = {field.cloakroom_field for field in fields if renews} - changed
+        if not values and not moves:
+            _save.renew(db, person, renewable)
+        elif not _save.update(db, model, person, values, changed, renews, renewable) and (changed or moves):
             raise BadInputError("not-found", "the person is erased, expired or restricted, and takes no values")
         for name in filled_in:
             _withheld.warn_of_replacement(type(self), name, person)
-        if renews:
-            _save.renew(db, person, {field.cloakroom_field for field in fields} - changed)
         return self._note_saved(saved)
 
     @classmethod

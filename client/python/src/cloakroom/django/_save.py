@@ -48,10 +48,13 @@ def has_expired(person: UUID) -> bool:
         return False
 
 
-def update(db: str, model: Any, person: UUID, values: Fields, assigned: Collection[str], may_create: bool) -> bool:
+def update(
+    db: str, model: Any, person: UUID, values: Fields, assigned: Collection[str], may_create: bool, renewable: set[str]
+) -> bool:
     """Store the values that differ. Return False if the person cannot be read. The caller has locked their row.
 
     With `may_create`, a person whose values have all expired is created again, with only the newly `assigned` fields.
+    The `renewable` fields are renewed if that is due.
     """
     rows, earlier = PendingWrite.objects.using(db), list[PendingWrite]()
     if _pending.any_rows(db, (UPDATE, LOST, HAS_COLUMN)):
@@ -94,6 +97,8 @@ def update(db: str, model: Any, person: UUID, values: Fields, assigned: Collecti
         known = _commit.KnownDraft(draft, drafted, found["version"]) if draft and found and not unique else None
         known = _commit.KnownDraft(draft, drafted, None, creates) if draft and creates else known
         _commit.add(db, [person], UPDATE, {name: None if v is None else draft for name, v in drafted.items()}, known)
+    if not found or _is_due(found, renewable):
+        renew(db, person, renewable)
     return True
 
 
@@ -118,15 +123,24 @@ def _check_needless(model: Any, person: UUID, values: Fields) -> None:
 
 
 def renew(db: str, person: UUID, names: Iterable[str]) -> None:
-    """Write the values again whose retention counts from the last write. A failure must not fail a login."""
+    """Write the values again whose retention counts from the last write. A failure must not fail a login.
+
+    That counts against the budget for changes, so wait until a tenth of some value's retention has passed.
+    """
     try:
-        names = [name for name in names if schema().get(name, {}).get("retention_from") == "last_write"]
-        found = client().get(person, linearizable=True) if names and may_write(db) else None
-        names = [name for name in names if found and name in found.fields]
-        if found and names and (values := read([person], names).get(person)):  # those of `found` may be masked
-            client().update(person, values, version=found.version)
+        names = [name for name in names if name in schema() and schema()[name].get("retention_from") != "collection"]
+        found = get(person) if names and may_write(db) else None
+        if not found or not _is_due(found, names):
+            return
+        names = [name for name in names if name in found["fields"]]
+        if names and (values := read([person], names).get(person)):  # those of `found` may be masked
+            client().update(person, values, version=found["version"])
     except CloakroomError as error:
         _pending.log.warning("cloakroom: the retention of %s was not renewed: %s", person, error)
+
+
+def _is_due(found: Mapping[str, Any], names: Iterable[str]) -> bool:
+    return any(name in found["renew"] for name in ("*", *names))
 
 
 def _deposit(

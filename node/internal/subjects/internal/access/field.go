@@ -64,6 +64,50 @@ func (f *Field) Inherit(h, old *record.Header, asked bool) {
 	}
 }
 
+// EndsEarly reports whether a stored value expires before the field's retention would end it. The cause is a ttl, or
+// an earlier retention.
+func (f *Field) EndsEarly(h *record.Header) bool {
+	end := f.ExpiryOf(h)
+	start := h.Written
+	if f.RetentionFrom == directory.Collection {
+		start = h.Collected
+	}
+	if end == 0 || start == 0 {
+		return end != 0
+	}
+	rounding := 2 * dates.Day // the start is rounded up to a day, and the expiry down
+	if h.Fine {
+		rounding = time.Second
+	}
+	return dates.FromUnix(end).Sub(dates.FromUnix(start))+rounding < f.MaxRetention
+}
+
+// Outdated reports whether a stored value still has the expiry of an earlier, shorter retention. An expiry in seconds
+// is taken for a ttl, unless the field's first retention could have set it.
+func (f *Field) Outdated(h *record.Header) bool {
+	changed := f.Undated // when the retention changed for the first time
+	if changed == 0 || h.Written == 0 || !f.EndsEarly(h) {
+		return false
+	}
+	lifetime := dates.FromUnix(h.Expiry).Sub(dates.FromUnix(h.Written))
+	return !h.Fine || (h.Written <= changed && lifetime < 2*dates.Day)
+}
+
+// RenewalDue reports whether writing a stored value again at now would extend its life by a tenth of the retention.
+func (f *Field) RenewalDue(h *record.Header, now time.Time) bool {
+	end := f.ExpiryOf(h)
+	if f.RetentionFrom == directory.Collection || f.MaxRetention == 0 || end == 0 {
+		return false
+	}
+	renewed := f.ExpiryOfNew(record.Header{
+		Expiry:    dates.UnixAfter(now, f.MaxRetention),
+		Fine:      f.MaxRetention < 2*dates.Day,
+		Collected: h.Collected,
+		Written:   dates.UnixAfter(now, 0),
+	})
+	return dates.FromUnix(renewed).Sub(dates.FromUnix(end)) >= f.MaxRetention/10
+}
+
 // SearchField describes the field to package search, for words or for whole values.
 func (f *Field) SearchField(words bool) search.Field {
 	return search.Field{Number: f.Number, Partial: words, Email: f.Type == fieldtype.Email, Canonical: f.Compare == directory.Canonical, MaxBytes: f.MaxBytes}

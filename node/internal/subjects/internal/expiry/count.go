@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
@@ -29,6 +30,7 @@ type Counter struct {
 	Config
 	indexing func() bool // the node is building its search index
 	asked    chan struct{}
+	outdated chan struct{} // ends the pause after a count, because the schema has changed
 	last     atomic.Pointer[sysapi.Expiring]
 
 	// Only Run uses these.
@@ -38,39 +40,62 @@ type Counter struct {
 
 // NewCounter returns a Counter. It counts only while [Counter.Run] is running, and lets a search index be built first.
 func NewCounter(cfg Config, indexing func() bool) *Counter {
-	c := &Counter{Config: cfg, indexing: indexing, asked: make(chan struct{})}
+	c := &Counter{Config: cfg, indexing: indexing, asked: make(chan struct{}), outdated: make(chan struct{})}
 	c.last.Store(new(sysapi.Expiring))
 	return c
 }
 
 // Latest returns the last complete count. If the counter is idle, it starts a new one, and waits up to timeout for that.
+// After a change of the schema, it does not wait for the end of the counter's pause.
 func (c *Counter) Latest(timeout time.Duration) *sysapi.Expiring {
 	before := c.last.Load()
+	var outdated chan struct{}
+	if !before.Counted.IsZero() && before.Schema != c.Access.Rules().View.Schema.Epoch {
+		outdated = c.outdated
+	}
 	select {
 	case c.asked <- struct{}{}:
-		wait.Until(context.Background(), timeout, func() bool { return c.last.Load() != before })
+	case outdated <- struct{}{}:
 	default:
+		return before
 	}
+	wait.Until(context.Background(), timeout, func() bool { return c.last.Load() != before })
 	return c.last.Load()
 }
 
 // Run counts until ctx ends.
 func (c *Counter) Run(ctx context.Context) {
-	for {
+	for pause := time.Duration(0); c.awaitTurn(ctx, pause); {
+		wait.Until(ctx, maxIndexWait, func() bool { return !c.indexing() })
+		result, err := c.count(ctx)
+		if err != nil { // a shard does not answer, which the status shows
+			_ = wait.For(ctx, time.Minute) // the loop checks ctx
+			pause = 0
+			continue
+		}
+		c.last.Store(result)
+		pause = min(time.Duration(c.subjects)*pausePerSubject, time.Hour)
+	}
+}
+
+// awaitTurn pauses, and then waits until the next count is wanted. It returns false if ctx has ended.
+func (c *Counter) awaitTurn(ctx context.Context, pause time.Duration) bool {
+	if pause > 0 {
 		select {
 		case <-ctx.Done():
-			return
-		case <-c.asked:
-		case <-time.After(countEvery):
+			return false
+		case <-c.outdated:
+			return true
+		case <-time.After(pause):
 		}
-		wait.Until(ctx, maxIndexWait, func() bool { return !c.indexing() })
-		pause := time.Minute
-		if result, err := c.count(ctx); err == nil { // an error means that a shard does not answer, which the status shows
-			c.last.Store(result)
-			pause = min(time.Duration(c.subjects)*pausePerSubject, time.Hour)
-		}
-		_ = wait.For(ctx, pause) // the loop checks ctx
 	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-c.asked:
+	case <-time.After(countEvery):
+	}
+	return true
 }
 
 func (c *Counter) count(ctx context.Context) (*sysapi.Expiring, error) {
@@ -89,7 +114,7 @@ func (c *Counter) count(ctx context.Context) (*sysapi.Expiring, error) {
 		}
 	}
 	fields = slices.DeleteFunc(fields, func(f sysapi.ExpiringField) bool { return f.Values == 0 })
-	return &sysapi.Expiring{Counted: counted, Fields: fields, Unclaimed: people.result()}, nil
+	return &sysapi.Expiring{Counted: counted, Fields: fields, Schema: k.Rules.View.Schema.Epoch, Unclaimed: people.result()}, nil
 }
 
 // countSome adds the next subjects of a shard to fields and people. It returns the last one's record token, or zero if none was left.
@@ -132,5 +157,19 @@ func countSubject(k *store.Batch, i int, fields []sysapi.ExpiringField) {
 			f.Field, f.First = v.Field.Name, end
 		}
 		f.Values++
+		if v.Field.Outdated(&v.Header) {
+			f.Outdated++
+		}
+		if from := v.Field.Pending(k.Now()); from != 0 && isShortened(&v, k.Now()) {
+			f.Shortened++
+			f.From = dates.FromUnix(from)
+		}
 	}
+}
+
+// isShortened reports whether the pending cut of its field ends a value earlier.
+func isShortened(v *store.Value, now uint32) bool {
+	before := directory.WithoutPending(v.Field.Field, now)
+	h := &v.Header
+	return before.End(h.Expiry, h.Collected, h.Written) != v.Field.ExpiryOf(h)
 }

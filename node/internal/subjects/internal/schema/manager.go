@@ -66,10 +66,7 @@ func (s *Manager) Set(ctx context.Context, req *api.Request, body []byte) ([]byt
 	if err != nil {
 		return nil, err
 	}
-	change, err := Parse(body)
-	if err == nil {
-		err = s.schemaFaults(change)
-	}
+	change, err := s.parse(ctx, body)
 	var compared []cloakroom.FieldNumber
 	if err == nil && slices.ContainsFunc(change.Fields, isUnique) {
 		ctx = context.WithoutCancel(ctx) // a count may outlast the request's time, so each step has its own limit
@@ -96,6 +93,28 @@ func (s *Manager) Set(ctx context.Context, req *api.Request, body []byte) ([]byt
 		return nil, err
 	}
 	return schemaText(s.Cluster.Directory().Schema)
+}
+
+// parse returns the valid change that body asks for. The defaults depend on the schema that the change builds on, so a node
+// that lacks that schema refuses the change.
+func (s *Manager) parse(ctx context.Context, body []byte) (*directory.SetSchema, error) {
+	wire, err := decode(body)
+	if err != nil {
+		return nil, err
+	}
+	s.Access.AwaitEpoch(ctx, wire.Epoch)
+	current := s.Cluster.Directory().Schema
+	change, err := wire.changeOf(current)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.schemaFaults(change); err != nil {
+		return nil, err
+	}
+	if current.Epoch < wire.Epoch {
+		return nil, errOtherEpoch
+	}
+	return change, nil
 }
 
 // applySchema changes the schema, and waits until every shard knows it.
@@ -214,7 +233,6 @@ func (s *Manager) timestamp(change *directory.SetSchema) {
 // approveSchema returns an error if the change needs an approval that it lacks. The directory checks this
 // again.
 func (s *Manager) approveSchema(ctx context.Context, c *access.Caller, change *directory.SetSchema) error {
-	s.Access.AwaitEpoch(ctx, change.ExpectedEpoch)
 	view := s.Cluster.Directory()
 	lines, content := view.Review(change)
 	if len(lines) == 0 {

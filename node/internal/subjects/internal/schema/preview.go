@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -23,6 +24,7 @@ const censusTimeout = 2 * time.Second
 // census counts the stored values that a schema change affects.
 type census struct {
 	Fields     []censusField     `json:"fields"`
+	Longer     []longerField     `json:"longer,omitempty"`
 	Retired    []retiringField   `json:"retired,omitempty"`
 	Restorable []restorableField `json:"restorable,omitempty"`
 	Estimated  bool              `json:"estimated"`
@@ -39,6 +41,17 @@ type censusField struct {
 	Hidden    int       `json:"hidden"`
 
 	after access.Field
+	kept  int    // the values that end before the new retention would end them
+	first uint32 // when the first of those ends
+}
+
+// longerField is a field whose retention the change makes longer. Its stored values keep their expiry.
+type longerField struct {
+	Name      string    `json:"name"`
+	Kept      int       `json:"kept"`
+	First     time.Time `json:"first,omitzero"`
+	Uncounted bool      `json:"uncounted,omitzero"`
+	TTL       string    `json:"ttl,omitempty"` // the ttl that a renewal needs
 }
 
 // retiringField is a live field that the change retires.
@@ -56,7 +69,7 @@ type restorableField struct {
 	Reused       bool                  `json:"reused,omitzero"` // the change gives its name to another field
 }
 
-// Preview reports how many stored values a schema would expire early or retire. It changes nothing.
+// Preview reports how many stored values a schema would expire early, retire, or leave with their old expiry. It changes nothing.
 func (s *Manager) Preview(ctx context.Context, req *api.Request, body []byte) ([]byte, error) {
 	entry, err := s.Access.AuthorizeAction(req, req.Caller.(*access.Caller), policy.SchemaWrite)
 	if err != nil {
@@ -64,11 +77,7 @@ func (s *Manager) Preview(ctx context.Context, req *api.Request, body []byte) ([
 	}
 	entry.Action = "schema-preview"
 	var c census
-	change, err := Parse(body)
-	if err == nil {
-		s.Access.AwaitEpoch(ctx, change.ExpectedEpoch)
-		err = s.schemaFaults(change)
-	}
+	change, err := s.parse(ctx, body)
 	if err == nil {
 		err = c.take(ctx, s, change)
 	}
@@ -118,7 +127,7 @@ func (s *Manager) estimateIndex(ctx context.Context, change *directory.SetSchema
 	return e
 }
 
-// take counts the values of each field that the change retires, or that has a pending retention cut after it.
+// take counts the values of each field that the change retires or keeps longer, or that has a pending retention cut after it.
 func (c *census) take(ctx context.Context, manager *Manager, change *directory.SetSchema) error {
 	manager.timestamp(change)
 	view := manager.Cluster.Directory()
@@ -128,6 +137,7 @@ func (c *census) take(ctx context.Context, manager *Manager, change *directory.S
 	}
 	present := &access.Rules{View: view}
 	c.Fields, c.batch.Rules = []censusField{}, present
+	losesValues := false
 	for _, f := range after.Fields {
 		old := view.Schema.Number(f.Number)
 		if old == nil {
@@ -136,23 +146,67 @@ func (c *census) take(ctx context.Context, manager *Manager, change *directory.S
 		if f.Retired && old.Restorable(change.At) {
 			c.Restorable = append(c.Restorable, restorableField{f.Name, f.Number, dates.FromUnix(old.RestoreUntil), f.RestoreUntil == 0})
 		}
-		if from := f.Pending(change.At); from != 0 || f.Retired && !old.Retired {
+		from := f.Pending(change.At)
+		loses := from != 0 || (f.Retired && !old.Retired)
+		losesValues = losesValues || loses
+		if loses || keepsLonger(old, &f) {
 			present.Declared = append(present.Declared, f.Number)
 			present.ByNumber[f.Number] = &access.Field{Field: directory.WithoutPending(*old, change.At)}
 			c.Fields = append(c.Fields, censusField{Name: f.Name, From: time.Unix(int64(from), 0).UTC(), after: access.Field{Field: f}})
 		}
 	}
-	for i := 0; i < len(view.Shards) && len(c.Fields) > 0; i++ {
-		if err := c.countShard(ctx, manager, view.Shards[i].ID, manager.Uptime()+censusTimeout/time.Duration(len(view.Shards))); err != nil {
-			return err
-		}
+	if !losesValues { // a longer retention may undo a mistake, so a shard that is down must not block it
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, censusTimeout+time.Second)
+		defer cancel()
+	}
+	err := c.countShards(ctx, manager, view)
+	if err != nil && losesValues {
+		return err
 	}
 	for _, f := range c.Fields {
-		if f.after.Retired && !view.Schema.Number(f.after.Number).Retired {
+		old := view.Schema.Number(f.after.Number)
+		if keepsLonger(old, &f.after.Field) {
+			c.Longer = append(c.Longer, f.asLonger(old, err == nil))
+		}
+		if f.after.Retired && !old.Retired {
 			c.Retired = append(c.Retired, retiringField{f.Name, f.Stored, dates.FromUnix(f.after.RestoreUntil)})
 		}
 	}
 	c.Fields = slices.DeleteFunc(c.Fields, func(f censusField) bool { return f.after.Pending(change.At) == 0 })
+	return nil
+}
+
+// keepsLonger reports whether f keeps some values longer than old, its previous definition.
+func keepsLonger(old, f *directory.Field) bool {
+	startsLater := old.RetentionFrom == directory.Collection && f.RetentionFrom != directory.Collection
+	return !f.Retired && (f.MaxRetention > old.MaxRetention || startsLater)
+}
+
+// asLonger describes a field that keeps values longer than old. counted says whether every shard has answered.
+func (f *censusField) asLonger(old *directory.Field, counted bool) longerField {
+	longer := longerField{Name: f.Name, Uncounted: !counted}
+	if counted && f.kept > 0 {
+		longer.Kept = f.kept
+		longer.First = dates.FromUnix(f.first)
+	}
+	// An expiry in seconds looks like a ttl, which a correction without a ttl does not undo.
+	if f.after.RetentionFrom == directory.Collection && old.MaxRetention < 2*dates.Day {
+		longer.TTL = dates.FormatDuration(f.after.MaxRetention)
+	}
+	return longer
+}
+
+func (c *census) countShards(ctx context.Context, manager *Manager, view *directory.View) error {
+	if len(c.Fields) == 0 {
+		return nil
+	}
+	for i := range view.Shards {
+		until := manager.Uptime() + censusTimeout/time.Duration(len(view.Shards))
+		if err := c.countShard(ctx, manager, view.Shards[i].ID, until); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -192,7 +246,12 @@ func (c *census) count(i int) {
 		at, _ := slices.BinarySearch(c.batch.Rules.Declared, v.Field.Number)
 		f := &c.Fields[at]
 		f.Stored++
-		if end := f.after.ExpiryOf(&v.Header); !v.EndedBy(end) {
+		end := f.after.ExpiryOf(&v.Header)
+		if f.after.EndsEarly(&v.Header) {
+			f.kept++
+			f.first = min(cmp.Or(f.first, end), end)
+		}
+		if !v.EndedBy(end) {
 			f.Shortened++
 			if int64(end) <= f.From.Unix() {
 				f.Hidden++
@@ -208,6 +267,7 @@ func (c *census) extrapolate(before []censusField, last cloakroom.RecordToken) {
 	for i, b := range before {
 		f := &c.Fields[i]
 		f.Stored, f.Shortened, f.Hidden = scale(b.Stored, f.Stored), scale(b.Shortened, f.Shortened), scale(b.Hidden, f.Hidden)
+		f.kept = scale(b.kept, f.kept)
 	}
 	c.Estimated = true
 }
@@ -228,6 +288,11 @@ func (s *Manager) describeReach(ctx context.Context, change *directory.SetSchema
 	for _, f := range c.Fields {
 		lines = append(lines, fmt.Sprintf("The field %s has %s%d values. %d expire earlier, %d of them 24 hours after the change.",
 			f.Name, about, f.Stored, f.Shortened, f.Hidden))
+	}
+	for _, f := range c.Longer {
+		if f.Kept > 0 {
+			lines = append(lines, fmt.Sprintf("The field %s has %s%d values that keep their expiry until they are written again.", f.Name, about, f.Kept))
+		}
 	}
 	for _, f := range c.Retired {
 		lines = append(lines, fmt.Sprintf("The field %s has %s%d values that reads will no longer show.", f.Name, about, f.Stored))

@@ -46,6 +46,9 @@ func (s *Manager) refuseDuplicates(ctx context.Context, c *access.Caller, change
 		if !f.Unchecked && f.Compare != "" {
 			reason = "cannot get compare: canonical, because it would have duplicates (%s): 'cloakroom duplicates --canonical' lists them"
 		}
+		if f.Unchecked && f.Compare != "" {
+			reason += ": make the values differ, or give the field compare: none if other spellings may count as other values"
+		}
 		if count, err := s.duplicates(ctx, c, &next); err != nil {
 			return nil, err
 		} else if count != "" {

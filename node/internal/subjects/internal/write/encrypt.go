@@ -151,8 +151,8 @@ func (w *write) draftValues(item *api.Deposit, d *draft, now time.Time, end uint
 
 // draftPatch sets the kind of a patch's command, and returns the subject's expiry after it. A patch extends the
 // expiry to cover the values that it writes. A correction of a value whose retention counts from collection does
-// not, because that would undo the ttl of the deposit. Only the application's call of Claim extends the expiry of a
-// provisional subject.
+// not, because that would undo the ttl of the deposit, unless the value has no ttl and the retention has become longer.
+// Only the application's call of Claim extends the expiry of a provisional subject.
 func (w *write) draftPatch(item *api.Deposit, d *draft, now time.Time) (end uint32) {
 	c := &d.command
 	end = w.base.Expiry
@@ -160,7 +160,8 @@ func (w *write) draftPatch(item *api.Deposit, d *draft, now time.Time) (end uint
 	for j := range d.values {
 		v := &d.values[j]
 		_, asked := item.TTLOf(v.field.Name)
-		keepsExpiry := v.replaces && !asked && v.field.RetentionFrom == directory.Collection
+		outdated := !v.header.Fine && v.field.Outdated(&v.header)
+		keepsExpiry := v.replaces && !asked && !outdated && v.field.RetentionFrom == directory.Collection
 		if c.Provisional || item.Fields[j].Kind == api.Null || keepsExpiry {
 			continue
 		}
