@@ -1973,7 +1973,8 @@ components:
         is not positive (0s, -1h). It counts from the shard's clock if that is ahead of the node's.
 
         A subject lives as long as its longest-lived value. A PATCH extends the subject's expiry, unless it has no ttl and only corrects
-        values whose retention counts from collection. An expired value is hidden immediately, by the shard's clock, and wiped at least an hour later.
+        values whose retention counts from collection, and has not become longer since.
+        An expired value is hidden immediately, by the shard's clock, and wiped at least an hour later.
         Repeating a write with the same Idempotency-Key does not move the expiry.
       oneOf:
         - { $ref: "#/components/schemas/Duration" }

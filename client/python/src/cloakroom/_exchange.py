@@ -24,6 +24,7 @@ _TRACED_METHODS = "request", "putrequest", "endheaders", "send", "getresponse"
 _HEAD_END = b"\r\n\r\n"
 _PLAIN_HEAD = re.compile(rb"HTTP/1\.1 (20[0-2]) [ -~]*(?:\r\n[!-9;-~]+:[ -~]*)*")
 _INDEX = re.compile(rb"\r\ncloakroom-index: *([^\r]*)", re.IGNORECASE)
+_RENEW = re.compile(rb"\r\ncloakroom-renew: *([^\r]*)", re.IGNORECASE)
 _HEADERS = re.compile(
     rb"\r\n(content-length|cloakroom-request-id|cloakroom-withheld|transfer-encoding|connection|retry-after): *([^\r]*)"
 )
@@ -119,7 +120,10 @@ class Exchange:
         if call.field and (names := plain_names(body, call.field, call.reads)):
             return Answer(status, index, {}, 0, names)
         members = decode(body)
-        return None if members.get(call.expect) is None else Answer(status, index, members, 0)
+        if members.get(call.expect) is None:
+            return None
+        renew = _RENEW.search(head) if call.method == "GET" else None
+        return Answer(status, index, members, 0, renew=renew[1].decode() if renew else None)
 
 
 _MORE = Answer(0, None, {}, 0)

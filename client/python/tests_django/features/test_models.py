@@ -99,9 +99,9 @@ class Values(TestCase):
         other.save(update_fields=["last_name"])
         self.assertEqual((fresh(one).first_name, fresh(one).points), ("", 0))
         with requests() as calls:
-            fresh(one).save()
+            fresh(one).save()  # it only asks whether a renewal is due
             one.save(update_fields=["points"])
-        self.assertEqual([call.path for call in calls if call.path != "/v1/schema"], [])
+        self.assertEqual([call.method for call in calls if call.path != "/v1/schema"], ["GET"])
         deferred = Customer.objects.defer("last_name").get()
         self.assertEqual(deferred.username, "ada")
         one.save()

@@ -10,8 +10,6 @@ from django.db import connection
 from django.test import TransactionTestCase, override_settings
 
 from cloakroom import CloakroomError
-from cloakroom._call import Call, encode
-from cloakroom.django._connection import _schema
 
 from .helpers import OwnNode, crash_after_commit, customer, fresh, requests, rolled_back, sync
 from .models import Customer, Guest
@@ -90,3 +88,7 @@ class Sync(OwnNode, TransactionTestCase):
             (renewal,) = patches(act)
             self.assertIn(b'"username":"ada"', renewal)
             self.assertEqual(patches(act), [])
+        self.node.client.update(ada.pseudonym, {"username": "ada"}, ttl="325d")
+        ada.last_name = "King"
+        renewal, change = patches(ada.save)  # the change has the renewal's version, and needs no second attempt
+        self.assertEqual((b"username" in renewal, b"King" in change), (True, True))

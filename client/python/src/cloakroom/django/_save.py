@@ -92,13 +92,13 @@ def update(
             rows.filter(person=person, action=UPDATE, field=name).delete()
         if (replaced := drafts.get(name)) and replaced != holder:
             _commit.add(db, [replaced], UPDATE, {name: None})
+    renewed = renew(db, person, renewable) if not found or _is_due(found, renewable) else None
     if drafted:
         # A unique value can be taken from its draft or get a new spelling there, so it is always read again.
-        known = _commit.KnownDraft(draft, drafted, found["version"]) if draft and found and not unique else None
+        version = renewed or (found["version"] if found else None)
+        known = _commit.KnownDraft(draft, drafted, version) if draft and found and not unique else None
         known = _commit.KnownDraft(draft, drafted, None, creates) if draft and creates else known
         _commit.add(db, [person], UPDATE, {name: None if v is None else draft for name, v in drafted.items()}, known)
-    if not found or _is_due(found, renewable):
-        renew(db, person, renewable)
     return True
 
 
@@ -122,21 +122,23 @@ def _check_needless(model: Any, person: UUID, values: Fields) -> None:
             _withheld.warn(name)
 
 
-def renew(db: str, person: UUID, names: Iterable[str]) -> None:
+def renew(db: str, person: UUID, names: Iterable[str]) -> str | None:
     """Write the values again whose retention counts from the last write. A failure must not fail a login.
 
-    That counts against the budget for changes, so wait until a tenth of some value's retention has passed.
+    That counts against the budget for changes, so wait until a tenth of some value's retention has passed. Return
+    the person's new version, or None if nothing was written.
     """
     try:
         names = [name for name in names if name in schema() and schema()[name].get("retention_from") != "collection"]
         found = get(person) if names and may_write(db) else None
         if not found or not _is_due(found, names):
-            return
+            return None
         names = [name for name in names if name in found["fields"]]
         if names and (values := read([person], names).get(person)):  # those of `found` may be masked
-            client().update(person, values, version=found["version"])
+            return client().update(person, values, version=found["version"]).version
     except CloakroomError as error:
         _pending.log.warning("cloakroom: the retention of %s was not renewed: %s", person, error)
+    return None
 
 
 def _is_due(found: Mapping[str, Any], names: Iterable[str]) -> bool:
