@@ -469,6 +469,7 @@ paths:
       summary: "Read one subject"
       description: |
         A subject that is absent, expired, erased or in a domain outside the grant gets the same 404.
+        The read is linearizable, and gets 503 without a leader, unless it has `Cloakroom-Consistency: lease`.
       parameters:
         - { $ref: "#/components/parameters/Fields" }
         - { $ref: "#/components/parameters/IfNoneMatch" }

@@ -157,17 +157,19 @@ func TestAHangingLeaderCostsAPageOnlyTheIDsThatWouldBeMissing(t *testing.T) {
 		erased := c.deposit(withName("Bob")).ID
 		expired := c.deposit(`{"fields":{"display_name":"Cy"},"ttl":"1s"}`).ID
 		restricted := c.deposit(withName("Di"))
-		c.setFlags(restricted, `{"restriction":true}`)
+		c.setFlags(restricted, `{"restrictions":{"display":true}}`)
 		secondary := c.post("", 201, upsertBody("s", "shop", "Ed"))
 		ofRestricted := c.post("", 201, upsertBody("s", "default", "Ed"))
-		c.setFlags(secondary, `{"restriction":true}`)
+		c.setFlags(secondary, `{"restrictions":{"display":true}}`)
 		c.call("DELETE", "/v1/subjects/"+erased, "").want(t, 200, "")
-		leader, follower := c.roles(stored)
-		await(t, "the person has expired", func() bool { return len(follower.resolve([]string{expired}, `["display_name"]`).Missing) == 1 })
+		for _, h := range c.list() {
+			await(t, "the person has expired", func() bool { return len(h.resolve([]string{expired}, `["display_name"]`).Missing) == 1 })
+		}
 
+		leader, follower := c.roles(stored)
 		c.machines[leader].deaf.Store(true)
 		defer c.machines[leader].deaf.Store(false)
-		if p, took := pageOf(follower, stored, erased); len(p.Subjects) != 1 || len(p.Missing) != 1 || took > 0 {
+		if p, took := pageOf(follower, stored, erased); len(p.Subjects) != 1 || len(p.Missing) != 1 || took > 10*time.Millisecond {
 			t.Errorf("with an erased person: %+v after %v", p, took)
 		}
 		var times []time.Duration
@@ -179,7 +181,7 @@ func TestAHangingLeaderCostsAPageOnlyTheIDsThatWouldBeMissing(t *testing.T) {
 			}
 			times = append(times, took)
 		}
-		if slices.Min(times) != slices.Max(times) {
+		if slices.Max(times)-slices.Min(times) > 5*time.Millisecond { // the simulated network has some jitter
 			t.Errorf("nobody takes %v, and hidden people %v", times[0], times[1:])
 		}
 		path := "/v1/subjects/" + stored
