@@ -91,16 +91,20 @@ func TestAReadReplicaShowsWhatAVoterShows(t *testing.T) {
 
 		s.callSubject("DELETE", erased, "", "").want(t, 200, "")
 		s.setFlags(restricted, `{"restrictions":{"*":true}}`)
-		if p := reader.resolveLocally(fields, kept, erased, restricted); len(p.Subjects) != 1 || p.Subjects[kept.ID] == nil {
-			t.Errorf("after an erasure and a restriction: got %+v", p)
+		if p := reader.resolveLocally(fields, kept, erased); len(p.Subjects) != 1 || p.Subjects[kept.ID] == nil {
+			t.Errorf("after an erasure: got %+v", p)
 		}
-		for email, want := range map[string]int{"ada@example.org": 1, "gone@example.org": 0} {
-			if found, made := reader.countedSearch(hasEmail(email)); len(found.IDs) != want || made != (calls{}) {
-				t.Errorf("got %v with %+v, want %d people and no call", found.IDs, made, want)
-			}
+		if p := reader.resolve([]string{restricted.ID}, fields); len(p.Missing) != 1 {
+			t.Errorf("after a restriction: got %+v", p)
+		}
+		if found, made := reader.countedSearch(hasEmail("ada@example.org")); len(found.IDs) != 1 || made != (calls{}) {
+			t.Errorf("got %v with %+v, want one person and no call", found.IDs, made)
+		}
+		if found := reader.search(hasEmail("gone@example.org")); len(found.IDs) != 0 || !found.Complete {
+			t.Errorf("after an erasure: got %+v", found)
 		}
 		awaitSlowly(t, "the name has expired", func() bool {
-			return reader.resolveLocally(fields, expired).Subjects[expired.ID]["display_name"] == nil
+			return len(reader.resolve([]string{expired.ID}, fields).Missing) == 1
 		})
 
 		rotate(t, s.node)

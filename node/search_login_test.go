@@ -224,7 +224,7 @@ func TestASearchUnderTheLeaseMakesAsManyPeerCallsAsAResolve(t *testing.T) {
 			before := h.node.Calls("read")
 			h.resolve(ids, `["display_name"]`)
 			ofPage := h.node.Calls("read") - before
-			if page, made := h.countedSearch(hasEmail("nobody@example.org")); !page.Complete || made.searches != ofPage {
+			if page, made := h.countedSearch(hasEmail("ada@example.org")); len(page.IDs) != 1 || made.searches != ofPage {
 				t.Errorf("%s: a search made %+v and got %+v, and a page made %d calls", h.node.Name(), made, page, ofPage)
 			}
 			if made := h.wantLogin(hasEmail("ada@example.org"), d); made.searches != ofPage || made.reads > 1 {
