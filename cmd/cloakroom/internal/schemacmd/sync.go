@@ -33,6 +33,8 @@ type syncResult struct {
 	Changes  []string             `json:"changes"`
 	Unlisted []string             `json:"unlisted"`
 	Preview  client.SchemaPreview `json:"preview,omitzero"`
+
+	loose []string // see [schemafile.Plan.Loose]
 }
 
 func syncCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -80,6 +82,7 @@ func runSync(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path str
 	}
 	defer server.Close()
 	result, err := syncSchema(ctx, server, file, options)
+	warnOfLoose(env.Err, result.loose)
 	if env.JSON && err == nil {
 		return cli.PrintJSON(env.Out, result)
 	}
@@ -132,6 +135,7 @@ func syncOnce(ctx context.Context, server *client.Client, file *schemafile.File,
 			result.Preview.Longer = append(result.Preview.Longer, client.LongerPreview{Name: name, Uncounted: true})
 		}
 	}
+	result.loose = plan.Loose
 	result.Changes, result.Unlisted = append([]string{}, plan.Changes...), append([]string{}, plan.Unlisted...)
 	if err != nil || options.dryRun || len(plan.Changes) == 0 {
 		return result, err
@@ -176,6 +180,12 @@ func printSync(env *cli.Env, result syncResult, options syncOptions, err error) 
 	}
 }
 
+func warnOfLoose(w io.Writer, fields []string) {
+	for _, name := range fields {
+		fmt.Fprintf(w, "warning: the unique field %q admits values that look the same: add `compare: canonical`, or `compare: none` to keep that\n", name)
+	}
+}
+
 // Sync applies a file to a running cluster, and reports each change. It retires nothing.
 func Sync(ctx context.Context, server *client.Client, file *schemafile.File, report io.Writer) error {
 	result, err := syncSchema(ctx, server, file, syncOptions{})
@@ -186,5 +196,6 @@ func Sync(ctx context.Context, server *client.Client, file *schemafile.File, rep
 		fmt.Fprintln(report, "schema:", change)
 	}
 	printPreview(report, result.Preview)
+	warnOfLoose(report, result.loose)
 	return nil
 }

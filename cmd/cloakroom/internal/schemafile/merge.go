@@ -25,6 +25,8 @@ type Plan struct {
 	Unlisted []string
 	// Longer names the fields whose max_retention grows.
 	Longer []string
+	// Loose names the unique fields that keep `compare: none` although the file does not ask for it.
+	Loose []string
 }
 
 // Merge adds the file's fields to the current schema, which is empty for a new cluster. It retires
@@ -50,6 +52,9 @@ func (f *File) Merge(current client.Schema, retire []string, restorable ...uint1
 		next.Fields, plan.Changes = append(next.Fields, field), append(plan.Changes, changes...)
 		if slices.ContainsFunc(current.Fields, func(old client.SchemaField) bool { return old.Number == field.Number && keptFor(old) < keptFor(field) }) {
 			plan.Longer = append(plan.Longer, field.Name)
+		}
+		if field.Compare == "" && isCanonicalByDefault(field) {
+			plan.Loose = append(plan.Loose, field.Name)
 		}
 	}
 	for _, field := range current.Fields {
