@@ -126,7 +126,7 @@ func (v *View) outdatedBy(old *View, a *Approval) string {
 	}
 	for _, p := range after.Users {
 		was := old.PrincipalNamed(p.Name)
-		if was != p && (!slices.Contains(before.Users, was) || p.gainsOver(was)) {
+		if was != p && (!slices.Contains(before.Users, was) || v.gainsOver(p, was)) {
 			return "it would also reach " + p.Name + ", which is new, or has more rights or a new token"
 		}
 	}
@@ -179,10 +179,10 @@ func principalChange(before, after *Principal) string {
 }
 
 // gainsOver reports whether p can do more than old, or whether somebody else can now act as it.
-func (p *Principal) gainsOver(old *Principal) bool {
+func (v *View) gainsOver(p, old *Principal) bool {
 	resumed := old.Suspended && !p.Suspended
 	confirmed := !old.Seconded && p.Seconded && p.Grant.Hash() == old.Grant.Hash() // narrowing a grant sets Seconded too
-	return p.Grant.Widens(&old.Grant) || resumed || confirmed || p.Credential != old.Credential
+	return v.widens(&p.Grant, &old.Grant) || resumed || confirmed || p.Credential != old.Credential
 }
 
 // sameAccess reports whether two views agree in everything on which an approval can depend.

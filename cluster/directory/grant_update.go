@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"cloakroom/internal/actions"
+	"cloakroom/internal/signin"
 )
 
 // KindGrant is the kind of the approval to widen a grant.
@@ -56,6 +57,16 @@ func (g *Grant) Widens(old *Grant) bool {
 		old.RequireActor && !g.RequireActor || g.loosens(old)
 }
 
+// widens is [Grant.Widens] under the schema of v, where a grant for all fields leaves out the gateway's field.
+func (v *View) widens(g, old *Grant) bool {
+	f := v.Schema.Field([]byte(signin.Field))
+	if !v.Features().SignInByName() || f == nil || !signin.IsField(f.Name, f.Purposes) {
+		return g.Widens(old)
+	}
+	gainsField := slices.Contains(g.Fields, f.Number) && !slices.Contains(old.Fields, f.Number)
+	return gainsField || g.Widens(old)
+}
+
 func (g *Grant) loosens(old *Grant) bool {
 	return looser(g.Budgets, old.Budgets) || looser(g.ActorBudgets, old.ActorBudgets) ||
 		looser(g.EraseBudgets, old.EraseBudgets) || looser(g.ChangeBudgets, old.ChangeBudgets) || g.EraseDelay() < old.EraseDelay()
@@ -76,7 +87,7 @@ func (p Principal) withGrant(g Grant) *Principal {
 
 // UpdateNeedsSecond reports whether a second person must approve that p gets the grant g.
 func (v *View) UpdateNeedsSecond(p *Principal, g *Grant) bool {
-	return !v.Settings.SinglePerson && (g.loosens(&p.Grant) || g.Widens(&p.Grant) && v.RegrantNeedsSecond(p.withGrant(*g)))
+	return !v.Settings.SinglePerson && (g.loosens(&p.Grant) || v.widens(g, &p.Grant) && v.RegrantNeedsSecond(p.withGrant(*g)))
 }
 
 // CheckUpdate returns the result that cmd would have once it is approved.
@@ -114,7 +125,7 @@ func (v *View) Updated(old *Principal, g *Grant) *Principal {
 	p := old.withGrant(*g)
 	if v.UpdateNeedsSecond(old, &p.Grant) {
 		p.Seconded = p.Seconded || v.NeedsSecond(&p.Grant)
-	} else if p.Grant.Widens(&old.Grant) && !v.Settings.SinglePerson {
+	} else if v.widens(&p.Grant, &old.Grant) && !v.Settings.SinglePerson {
 		p.Seconded, p.Request = false, cmp.Or(p.Request, old.Grant.Hash()) // as if one person had created it
 	}
 	return p

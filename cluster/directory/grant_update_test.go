@@ -4,6 +4,9 @@ import (
 	"reflect"
 	"testing"
 
+	"cloakroom/internal/fieldtype"
+	"cloakroom/internal/signin"
+
 	"cloakroom"
 )
 
@@ -75,5 +78,23 @@ func TestAGrantThatOnePersonWidenedCountsAsMadeAlone(t *testing.T) {
 	l.want(Done, &Command{UpdateGrant: &UpdateGrant{Name: "chosen", Was: was, Grant: g, By: "x"}})
 	if v := l.Load(); !v.MadeAlone(v.PrincipalNamed("chosen")) {
 		t.Error("it counts as approved by two")
+	}
+}
+
+func TestNamingTheGatewaysFieldWidensAGrantForAllFields(t *testing.T) {
+	for level, want := range map[uint32]Code{10: Done, 11: Denied} {
+		l := withBudgets(t, DefaultBudgets()...)
+		reader := budgeted("reader", Resolve, DefaultBudgets()...)
+		reader.PutPrincipal.Grant.AllFields = true
+		l.want(Done, reader)
+		field := Field{Name: signin.Field, Type: fieldtype.JSON, Purposes: []string{signin.Purpose}}
+		l.want(Done, &Command{SetSchema: &SetSchema{ExpectedEpoch: l.Load().Schema.Epoch, Fields: []Field{field}}})
+		l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: level, Incarnations: l.Load().ActiveIncarnations()}})
+
+		g := l.Load().PrincipalNamed("reader").Grant
+		was := g.Hash()
+		g.AllFields = false
+		g.Fields = append(g.Fields, l.Load().Schema.Field([]byte(signin.Field)).Number)
+		l.want(want, &Command{UpdateGrant: &UpdateGrant{Name: "reader", Was: was, Grant: g, By: "x"}})
 	}
 }

@@ -30,8 +30,8 @@ func (v *View) carryMinting(old, p *Principal) {
 	// Otherwise a later rotation could bring that token back, and its browser grants with it.
 	forgets := p.Credential != old.Credential && len(old.Old) >= MaxOldTokens
 	p.Minting = old.Minting
-	p.Minting.note(v, forgets || p.Grant.Widens(&old.Grant) || old.Suspended && !p.Suspended,
-		forgets || old.Grant.Widens(&p.Grant) || !old.Suspended && p.Suspended)
+	p.Minting.note(v, forgets || v.widens(&p.Grant, &old.Grant) || old.Suspended && !p.Suspended,
+		forgets || v.widens(&old.Grant, &p.Grant) || !old.Suspended && p.Suspended)
 }
 
 // showsMore reports whether s has a live field, or a purpose of one, that is retired or missing in other.

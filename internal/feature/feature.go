@@ -27,3 +27,6 @@ func (l Level) PlannedStops() bool { return l >= 11 }
 
 // OtherHistoryFiles reports whether every node accepts a report on a folder that names the backups of another history.
 func (l Level) OtherHistoryFiles() bool { return l >= 11 }
+
+// SignInByName reports whether naming the gateway's field widens a grant for all fields.
+func (l Level) SignInByName() bool { return l >= 11 }
