@@ -185,7 +185,8 @@ func (s *mailSession) readOthers(template *mailtemplate.Template, recipient cloa
 	if shutOut || refusal != nil {
 		return refusal
 	}
-	result, refusal := s.resolve(mailRole(s.app.ID), recipient.String(), budgetKey, people[:min(len(people), maxOtherPeople)], client.Query{Fields: []string{field}})
+	query := client.Query{Fields: []string{field}, Level: cloakroom.Linearizable} // under the lease, a slow leader would defer the mail
+	result, refusal := s.resolve(mailRole(s.app.ID), recipient.String(), budgetKey, people[:min(len(people), maxOtherPeople)], query)
 	if refusal != nil {
 		return refusal
 	}

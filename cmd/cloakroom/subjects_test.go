@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"cloakroom"
 	"cloakroom/client/clienttest"
 )
 
@@ -23,6 +24,29 @@ func TestResolvePrintsTheRestAndExitsWith3IfSomeIDsAreUnavailable(t *testing.T) 
 	code, stdout, stderr := runInProcess("", "--addr", server.URL, "resolve", "--field", "display_name", there, away)
 	if code != 3 || !strings.Contains(stdout, "Ada") || !strings.Contains(stderr, "1 of 2 ids") {
 		t.Errorf("%d %s %s", code, stdout, stderr)
+	}
+}
+
+// Under the lease, an unknown id is unavailable if its leader is slow.
+func TestResolveAndRevealWaitForASlowLeader(t *testing.T) {
+	t.Parallel()
+	server := clienttest.Start(t)
+	const id = "00000000-0000-4000-8000-00000000000a"
+	server.Hook(func(w http.ResponseWriter, r *http.Request) bool {
+		answer := `{"subjects":{},"missing":[],"unavailable":[%q]}`
+		if r.Header.Get("Cloakroom-Consistency") == "linearizable" {
+			answer = `{"subjects":{%q:{"display_name":"Ada"}},"missing":[]}`
+		}
+		fmt.Fprintf(w, answer, id)
+		return true
+	})
+	person, err := cloakroom.ParsePseudonym([]byte(id))
+	must(t, err)
+	for command, input := range map[string]string{"resolve": id, "reveal": person.Marker()} {
+		code, stdout, stderr := runInProcess(input+"\n", "--addr", server.URL, command, "--field", "display_name")
+		if code != 0 || !strings.Contains(stdout, "Ada") {
+			t.Errorf("%s: %d %s %s", command, code, stdout, stderr)
+		}
 	}
 }
 

@@ -102,11 +102,25 @@ func (r *resolver) resolveAll(ctx context.Context, ids []cloakroom.Pseudonym, q 
 		if err != nil {
 			return nil, err
 		}
+		r.askAgain(ctx, got, q)
 		merge(all, got)
 		done += n
 		eta.update(done, done, len(ids))
 	}
 	return all, nil
+}
+
+// askAgain resolves the unavailable ids of got linearizably. A read under the lease waits only 100 ms for a leader to confirm
+// that somebody is missing, and a command has more time. The ids that fail again stay unavailable.
+func (r *resolver) askAgain(ctx context.Context, got *client.Resolved, q client.Query) {
+	if len(got.Unavailable) == 0 || q.Level == cloakroom.Linearizable {
+		return
+	}
+	q.Level = cloakroom.Linearizable
+	if again, err := r.resolveAll(ctx, got.Unavailable, q, io.Discard); err == nil {
+		got.Unavailable = nil
+		merge(got, again)
+	}
 }
 
 func closeAll(nodes []*client.Client) {

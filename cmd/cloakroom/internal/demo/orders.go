@@ -190,7 +190,7 @@ func (s *Shop) finishSignUp(w http.ResponseWriter, r *http.Request) error {
 		return errUnknownSignUp
 	}
 	// Arrange tells whether the browser has stored the person, and returns no value.
-	stored, err := s.cfg.Client.Arrange(r.Context(), []cloakroom.Pseudonym{id}, client.Arrangement{Field: "display_name"})
+	stored, err := s.cfg.Client.Arrange(r.Context(), []cloakroom.Pseudonym{id}, client.Arrangement{Field: "display_name", Level: cloakroom.Linearizable})
 	if err != nil {
 		return err
 	}
