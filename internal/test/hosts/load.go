@@ -253,14 +253,20 @@ func (w *worker) read() {
 	for _, id := range ids {
 		erased[id] = w.subjectOf(id).erased // acknowledged before the read began
 	}
-	a := w.send("POST", "/v1/resolve", `{"ids":["`+strings.Join(ids, `","`)+`"],"fields":["display_name"]}`)
-	p, ok := w.page(a)
-	if !ok {
-		return
-	}
-	for id := range p.Subjects {
-		if erased[id] {
-			w.note(&w.wrong, a, id+" was read after its erasure was acknowledged")
+	// A page waits only 100 ms for a leader to confirm an id that its replica lacks. A linearizable read waits as a write does.
+	for _, level := range []string{"lease", "linearizable"} {
+		a := w.send("POST", "/v1/resolve", `{"ids":["`+strings.Join(ids, `","`)+`"],"fields":["display_name"]}`, "Cloakroom-Consistency", level)
+		p := w.page(a)
+		for id := range p.Subjects {
+			if erased[id] {
+				w.note(&w.wrong, a, id+" was read after its erasure was acknowledged")
+			}
+		}
+		if ids = p.Unavailable; len(ids) == 0 {
+			return
+		}
+		if level == "linearizable" {
+			w.note(&w.failed, a, fmt.Sprint(len(ids), " ids unavailable"))
 		}
 	}
 }
@@ -271,19 +277,17 @@ type page struct {
 	Missing, Unavailable []string
 }
 
-func (w *worker) page(a response) (p page, ok bool) {
+// page decodes an answer. If that is no page, it notes the fault and returns an empty one.
+func (w *worker) page(a response) (p page) {
 	if a.code != 200 {
 		w.note(&w.failed, a, "")
-		return p, false
+		return page{}
 	}
 	if err := json.Unmarshal(a.body, &p); err != nil {
 		w.note(&w.wrong, a, "no page: "+err.Error())
-		return p, false
+		return page{}
 	}
-	if len(p.Unavailable) > 0 {
-		w.note(&w.failed, a, fmt.Sprint(len(p.Unavailable), " ids unavailable"))
-	}
-	return p, true
+	return p
 }
 
 // verify reads all subjects at a node, linearizably.
@@ -340,13 +344,13 @@ func (l *Load) note(list *[]string, a response, what string) {
 }
 
 // send sends a request to one node after the other until one takes it.
-func (w *worker) send(method, path, body string) (a response) {
+func (w *worker) send(method, path, body string, headers ...string) (a response) {
 	begun := time.Now()
 	nodes := w.nodes()
 	w.rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	a = response{what: method, err: errors.New("there is no node")}
 	for _, n := range nodes {
-		if a = w.sendTo(n, method, path, body); !w.shouldRetry(a) {
+		if a = w.sendTo(n, method, path, body, headers...); !w.shouldRetry(a) {
 			break
 		}
 	}

@@ -235,6 +235,10 @@ func (s *soak) rareCall(ctx context.Context, c *client.Client, id cloakroom.Pseu
 // page resolves people, of whom the erased must be missing. Under a lease, a name may be stale.
 func (s *soak) page(c *client.Client, ids []cloakroom.Pseudonym, level cloakroom.Consistency) {
 	got, err := c.Resolve(s.t.Context(), ids, client.Query{Fields: []string{"name"}, Level: level})
+	if err == nil && level == cloakroom.Lease && len(got.Unavailable) > 0 { // a leader was slow to confirm a new person
+		s.page(c, got.Unavailable, cloakroom.Linearizable)
+		return
+	}
 	s.check(err, err == nil && len(got.Unavailable) == 0 && (level != cloakroom.Linearizable ||
 		!slices.ContainsFunc(ids, func(id cloakroom.Pseudonym) bool { return got.Subjects[id]["name"].Text() != s.names[id] })))
 }
