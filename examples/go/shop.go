@@ -139,12 +139,12 @@ func (s *Shop) find(ctx context.Context, text string) ([]string, error) {
 // Profile returns the customer's version and the fields that the shop may read.
 // It fails with [cloakroom.ErrNotFound] if they are restricted or have left.
 func (s *Shop) Profile(ctx context.Context, user User) (url.Values, error) {
-	query := client.Query{Fields: fieldNames, Level: cloakroom.Linearizable}
+	query := client.Query{Fields: fieldNames}
 	person, err := s.People.Get(ctx, user.Pseudonym, query)
 	if err != nil {
 		return nil, err
 	}
-	query.Form = "plain" // Get does not say whether its values are masked, but this read then fails
+	query.Form, query.Level = "plain", cloakroom.Linearizable // Get does not say whether its values are masked, but this read then fails
 	if _, err := s.People.Resolve(ctx, []cloakroom.Pseudonym{user.Pseudonym}, query); err != nil {
 		return nil, err
 	}

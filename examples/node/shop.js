@@ -97,7 +97,7 @@ export async function customers(viewer, text) {
  */
 export async function profile({ pseudonym }) {
   // The version is read first, so that it is never newer than the values. An old one would make the next edit fail.
-  const person = await cloakroom.get(pseudonym, { linearizable: true });
+  const person = await cloakroom.get(pseudonym);
   const { subjects, withheld } = await cloakroom.resolve([pseudonym], FIELDS, EXACT);
   const values = subjects.get(pseudonym);
   if (!person || !values) return undefined;

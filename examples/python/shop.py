@@ -79,7 +79,7 @@ def profile(user: Row) -> Form | None:
     """Return the version and the fields that the shop may read, or None if the customer is restricted or has left."""
     id = user["pseudonym"]
     # The version is read first, so that it is never newer than the values. An old one would make the next edit fail.
-    person = cloakroom.get(id, linearizable=True)
+    person = cloakroom.get(id)
     # With these options, the read fails instead of giving masked, old or no values.
     read = cloakroom.resolve([id], FIELDS, form="plain", linearizable=True)
     if not person or id not in read.subjects:
