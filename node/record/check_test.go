@@ -271,3 +271,11 @@ func TestMaskHidesAllButAFewCharactersDependingOnTheFieldType(t *testing.T) {
 		t.Errorf("Mask into a short dst = %v, want ErrTooLarge", err)
 	}
 }
+
+func TestOnlyTheShapeOfAMaskCountsAsOne(t *testing.T) {
+	for value, want := range map[string]bool{"***": true, "A***": true, "e\u0301***": true, "rated it ***": false, "AB***": false, "Ada": false} {
+		if got := HasMask(fieldtype.Text, []byte(value)); got != want {
+			t.Errorf("HasMask(%q) = %t, want %t", value, got, want)
+		}
+	}
+}

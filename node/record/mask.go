@@ -73,7 +73,8 @@ func HasMask(t fieldtype.Type, value []byte) bool {
 	case fieldtype.JSON:
 		return bytes.Contains(value, []byte(`"`+fullMask+`"`))
 	}
-	return bytes.HasSuffix(value, []byte(fullMask))
+	shown, found := bytes.CutSuffix(value, []byte(fullMask))
+	return found && (len(shown) == 0 || firstShown(value) == len(shown))
 }
 
 // maskText shows the first character if the value has at least four.
