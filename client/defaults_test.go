@@ -32,17 +32,20 @@ func TestAPageOverTheBudgetKeepsTheNamesThatCount(t *testing.T) {
 func TestGetAsksForALeaseOnlyWithAllowStale(t *testing.T) {
 	s, c, _ := start(t)
 	id, _ := cloakroom.ParsePseudonym([]byte(adaID))
-	for want, q := range map[string]client.Query{
-		"":             {},
-		"lease":        {AllowStale: true},
-		"linearizable": {AllowStale: true, Level: cloakroom.Linearizable},
+	for _, test := range []struct {
+		q    client.Query
+		want string
+	}{
+		{client.Query{}, "linearizable"},
+		{client.Query{AllowStale: true}, "lease"},
+		{client.Query{AllowStale: true, Level: cloakroom.Linearizable}, "linearizable"},
 	} {
-		if _, err := c.Get(t.Context(), id, q); !errors.Is(err, cloakroom.ErrNotFound) {
+		if _, err := c.Get(t.Context(), id, test.q); !errors.Is(err, cloakroom.ErrNotFound) {
 			t.Fatal(err)
 		}
 		requests := s.Requests()
-		if got := requests[len(requests)-1].Header.Get("Cloakroom-Consistency"); got != want {
-			t.Errorf("%+v: sent %q, want %q", q, got, want)
+		if got := requests[len(requests)-1].Header.Get("Cloakroom-Consistency"); got != test.want {
+			t.Errorf("%+v: sent %q, want %q", test.q, got, test.want)
 		}
 	}
 }

@@ -51,7 +51,8 @@ func (s *scripted) wantDemands(t *testing.T, first int, want ...string) {
 	t.Helper()
 	var got []string
 	for _, r := range s.requests[first:] {
-		got = append(got, r.Header.Get(consistencyHeader)+r.Header.Get(indexHeader))
+		level := strings.TrimPrefix(r.Header.Get(consistencyHeader), "lease") // a lease demands no write
+		got = append(got, level+r.Header.Get(indexHeader))
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -80,10 +81,10 @@ func TestReadsCarryTheIndexOfTheirPersonForOneLease(t *testing.T) {
 		for range 2 {
 			<-time.After(3 * time.Second)
 			c.Resolve(ctx, []cloakroom.Pseudonym{bo, ada}, Query{})
-			c.Get(ctx, ada, Query{})
+			c.Get(ctx, ada, Query{AllowStale: true})
 			c.Arrange(ctx, []cloakroom.Pseudonym{ada}, Arrangement{})
 			c.Search(ctx, Search{})
-			c.Get(ctx, bo, Query{})
+			c.Get(ctx, bo, Query{AllowStale: true})
 		}
 		s.wantDemands(t, 1, append(slices.Repeat([]string{"i1"}, 4), make([]string, 6)...)...)
 	})
@@ -98,11 +99,11 @@ func TestAReadThatOneIndexCannotCoverIsLinearizable(t *testing.T) {
 			c.Deposit(ctx, Subject{})
 		}
 		c.Patch(ctx, cy, "", nil)
-		c.Get(ctx, ada, Query{})
+		c.Get(ctx, ada, Query{AllowStale: true})
 		c.Resolve(ctx, []cloakroom.Pseudonym{ada, bo}, Query{})
-		c.Get(ctx, cy, Query{})
+		c.Get(ctx, cy, Query{AllowStale: true})
 		c.Search(ctx, Search{})
-		c.Get(ctx, ada, Query{After: "+other"})
+		c.Get(ctx, ada, Query{AllowStale: true, After: "+other"})
 		s.wantDemands(t, 4, "i1", "linearizable", "linearizable", "linearizable", "linearizable+other")
 	})
 }
@@ -112,7 +113,7 @@ func TestAnIndexThatTheClusterDoesNotKnowFailsNoRead(t *testing.T) {
 		ada, unknown := numbered(1), scriptedAnswer{status: http.StatusBadRequest, body: `{"detail":"header Cloakroom-Index is not one that…"}`}
 		c, s := script(t, Config{}, wrote(ada, "i1"), unknown, wrote(ada, ""))
 		c.Deposit(t.Context(), Subject{})
-		if _, err := c.Get(t.Context(), ada, Query{}); err != nil {
+		if _, err := c.Get(t.Context(), ada, Query{AllowStale: true}); err != nil {
 			t.Error(err)
 		}
 		s.wantDemands(t, 1, "i1", "linearizable")
@@ -125,7 +126,7 @@ func TestWritesThatDoNotFitIntoMemoryAreSeenToo(t *testing.T) {
 		for n := range 2 * maxWritten {
 			c.writes.add(numbered(n), "i1")
 		}
-		c.Get(t.Context(), numbered(maxWritten), Query{})
+		c.Get(t.Context(), numbered(maxWritten), Query{AllowStale: true})
 		s.wantDemands(t, 0, "linearizable")
 		if got := len(c.writes.newer); got != maxWritten {
 			t.Errorf("the client remembers %d people, want %d", got, maxWritten)

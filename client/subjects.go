@@ -332,6 +332,9 @@ func (c *Client) Get(ctx context.Context, id cloakroom.Pseudonym, q Query) (Foun
 	if err != nil {
 		return Found{}, fmt.Errorf("%s: %w", verb, err)
 	}
+	if q.Level == cloakroom.Lease && !q.AllowStale {
+		q.Level = cloakroom.Linearizable // not every node of a rolling upgrade has that default
+	}
 	answer, err := c.do(ctx, &call{
 		verb: verb, method: http.MethodGet, path: subjectPath(id), query: query,
 		header: c.readHeaders(&q), repeat: true, about: []cloakroom.Pseudonym{id},

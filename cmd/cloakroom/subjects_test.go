@@ -27,13 +27,18 @@ func TestResolvePrintsTheRestAndExitsWith3IfSomeIDsAreUnavailable(t *testing.T) 
 	}
 }
 
-// Under the lease, an unknown id is unavailable if its leader is slow.
-func TestResolveAndRevealWaitForASlowLeader(t *testing.T) {
+// Under the lease, a new person is unavailable if their leader is slow, and missing at a node of 0.12.0.
+func TestResolveAndRevealAskTheLeaderAgain(t *testing.T) {
 	t.Parallel()
+	t.Run("unavailable", func(t *testing.T) { checkAsksAgain(t, `{"subjects":{},"missing":[],"unavailable":[%q]}`) })
+	t.Run("missing", func(t *testing.T) { checkAsksAgain(t, `{"subjects":{},"missing":[%q]}`) })
+}
+
+func checkAsksAgain(t *testing.T, underLease string) {
 	server := clienttest.Start(t)
 	const id = "00000000-0000-4000-8000-00000000000a"
 	server.Hook(func(w http.ResponseWriter, r *http.Request) bool {
-		answer := `{"subjects":{},"missing":[],"unavailable":[%q]}`
+		answer := underLease
 		if r.Header.Get("Cloakroom-Consistency") == "linearizable" {
 			answer = `{"subjects":{%q:{"display_name":"Ada"}},"missing":[]}`
 		}

@@ -134,7 +134,7 @@ public final class Cloakroom {
     /** Reads a person for an edit form. An empty field is null. A withheld field is left out, because it may have a value. */
     public Person read(String id, List<String> fields) {
         String path = path(id) + "?fields=" + URLEncoder.encode(String.join(",", fields), UTF_8);
-        Answer answer = call("GET", path, "", Map.of());
+        Answer answer = call("GET", path, "", Map.of("Cloakroom-Consistency", "linearizable"));
         List<String> withheld = List.of(answer.headers().firstValue("Cloakroom-Withheld").orElse("").split(","));
         Map<String, Object> values = JSON.convertValue(answer.json().get("fields"), new TypeReference<>() {});
         if (!withheld.contains("*")) {

@@ -122,7 +122,7 @@ final class Cloakroom
     public function read(string $id, array $fields): array
     {
         $path = self::path($id) . '?fields=' . implode(',', array_map(rawurlencode(...), $fields));
-        [$person, $received] = $this->call('GET', $path, null);
+        [$person, $received] = $this->call('GET', $path, null, ['Cloakroom-Consistency' => 'linearizable']);
         $withheld = explode(',', $received['cloakroom-withheld'] ?? '');
         $visible = in_array('*', $withheld, true) ? [] : array_diff($fields, $withheld);
         return ['version' => $person['version'], 'fields' => $person['fields'] + array_fill_keys($visible, null)];

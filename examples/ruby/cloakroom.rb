@@ -77,7 +77,8 @@ class Cloakroom
 
   # Reads a person for an edit form. An empty field is nil. A withheld field is left out, because it may have a value.
   def read(id, fields)
-    person, response = call('GET', "#{path(id)}?#{URI.encode_www_form(fields: fields.join(','))}", nil)
+    headers = { 'Cloakroom-Consistency' => 'linearizable' }
+    person, response = call('GET', "#{path(id)}?#{URI.encode_www_form(fields: fields.join(','))}", nil, headers)
     withheld = response['Cloakroom-Withheld'].to_s.split(',')
     visible = withheld.include?('*') ? [] : fields.map(&:to_s) - withheld
     { version: person['version'], fields: visible.to_h { |field| [field, nil] }.merge(person['fields']) }

@@ -105,7 +105,7 @@ class Cloakroom {
   async get(id, options) {
     checkOptions("get", options);
     const headers = readHeaders(this.#withPurpose(options));
-    if (options?.linearizable === false) headers["Cloakroom-Consistency"] = "lease";
+    headers["Cloakroom-Consistency"] = options?.linearizable === false ? "lease" : "linearizable";
     const person = await this.#find({ method: "GET", path: pathOf(id), headers, about: [checkId(id)] });
     if (person) await this.#shared.sealer?.openPeople([[id, person.fields]], options?.context, 1);
     if (person) parseDates([person.fields], this.#shared.dates);

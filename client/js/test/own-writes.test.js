@@ -16,7 +16,7 @@ test("for one lease, reads of a person carry the index of their write", async (t
   await client.as("nurse").deposit({});
   const calls = [
     () => Promise.all([client.name(randomUUID()), client.name(ID.toUpperCase())]),
-    () => client.get(ID.toUpperCase()),
+    () => client.resolve([ID.toUpperCase()], ["name"]),
     () => client.arrange([ID], "name"),
     () => client.search("name", { equals: "Ada" }),
     () => client.lookUp({ issuer: "i", subject: "s" }),
@@ -50,7 +50,7 @@ test("an index that the cluster does not know fails no read", async (t) => {
   const node = await fake(t, wrote(ID, "i1"), unknown, nobody);
   const client = connect(t, [node]);
   await client.deposit({});
-  await client.get(ID);
+  await client.name(ID);
   assert.deepEqual(node.requests.slice(1).map(demand), ["i1", "linearizable"]);
 });
 
@@ -71,6 +71,6 @@ test("a get asks for a lease only if told, and then still sees the client's writ
   t.mock.method(performance, "now", () => 0);
   await client.update(ID, {});
   await client.get(ID, { linearizable: false });
-  assert.deepEqual(node.requests.map(demand), [undefined, "lease", undefined, "lease"]);
+  assert.deepEqual(node.requests.map(demand), ["linearizable", "lease", undefined, "lease"]);
   assert.equal(node.requests[3].headers["cloakroom-index"], "i1");
 });

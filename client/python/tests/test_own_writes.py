@@ -33,7 +33,7 @@ class OwnWrites(Case):
         client.as_actor("nurse").deposit({})
         for self.now.return_value in 3, 4:
             client.names([uuid4(), ID.upper()])
-            client.get(UUID(ID))
+            client.resolve([UUID(ID)], ["name"])
             client.arrange([ID], "name")
             client.search("name", equals="Ada")
             client.look_up(Source("i", "s"))
@@ -47,7 +47,7 @@ class OwnWrites(Case):
         client.get(ID, linearizable=False)
         client.update(ID, {})
         client.get(ID, linearizable=False)
-        self.assertEqual(demands(node.requests), [None, "lease", None, "lease"])
+        self.assertEqual(demands(node.requests), ["linearizable", "lease", None, "lease"])
         self.assertEqual(node.requests[3].headers["Cloakroom-Index"], "i1")
 
     def test_a_read_that_one_index_cannot_cover_is_linearizable(self):
@@ -69,7 +69,7 @@ class OwnWrites(Case):
         node = self.fake(wrote(ID, "i1"), unknown, nobody)
         client = self.connect(node)
         client.deposit({})
-        client.get(ID)
+        client.name(ID)
         self.assertEqual(demands(node.requests[1:]), ["i1", "linearizable"])
 
     def test_writes_that_do_not_fit_into_memory_are_seen_too(self):

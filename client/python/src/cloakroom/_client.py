@@ -243,9 +243,8 @@ class Cloakroom:
 
         It sees every acknowledged write, unless `linearizable` is False.
         """
-        headers = read_headers(purpose or self._purpose, after, bool(linearizable))
-        if linearizable is False:
-            headers["Cloakroom-Consistency"] = "lease"
+        headers = read_headers(purpose or self._purpose, after)
+        headers["Cloakroom-Consistency"] = "lease" if linearizable is False else "linearizable"
         found = self._find(Call("GET", _path(id), headers, about=[str(id).lower()], reads=1))
         if not found:
             return None

@@ -110,13 +110,15 @@ func (r *resolver) resolveAll(ctx context.Context, ids []cloakroom.Pseudonym, q 
 	return all, nil
 }
 
-// askAgain resolves the unavailable ids of got linearizably. A read under the lease waits only 100 ms for a leader to confirm
-// that somebody is missing, and a command has more time. The ids that fail again stay unavailable.
+// askAgain resolves the ids without an answer linearizably. Under the lease, a node waits only 100 ms for a leader to confirm
+// that somebody is missing, and a node of 0.12.0 does not ask. The ids that fail again are unavailable.
 func (r *resolver) askAgain(ctx context.Context, got *client.Resolved, q client.Query) {
-	if len(got.Unavailable) == 0 || q.Level == cloakroom.Linearizable {
+	if len(got.Missing)+len(got.Unavailable) == 0 || q.Level == cloakroom.Linearizable {
 		return
 	}
 	q.Level = cloakroom.Linearizable
+	got.Unavailable = append(got.Unavailable, got.Missing...)
+	got.Missing = nil
 	if again, err := r.resolveAll(ctx, got.Unavailable, q, io.Discard); err == nil {
 		got.Unavailable = nil
 		merge(got, again)
