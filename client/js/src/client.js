@@ -60,7 +60,7 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["name"]} */
   async name(id, options) {
-    const [name] = (await this.names([id], options)).values();
+    const [name] = (await this.names([id], checkOptions("name", options))).values();
     return name;
   }
 
@@ -125,7 +125,10 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["searchPages"]} */
   searchPages(field, options) {
-    return searchPages((cursor) => this.search(field, { ...options, cursor }), options?.cursor);
+    return searchPages(
+      (cursor) => this.search(field, { ...checkOptions("searchPages", options), cursor }),
+      options?.cursor,
+    );
   }
 
   /** @type {api.Cloakroom["findByEmail"]} */
@@ -186,13 +189,15 @@ class Cloakroom {
     return row;
   }
 
-  /** @type {api.Cloakroom["claim"]} */
-  async claim(id) {
+  /** @type {(id: string, options?: unknown) => Promise<void>} */
+  async claim(id, options) {
+    checkOptions("claim", options);
     checkClaim(await this.claimAll([checkId(id)]));
   }
 
-  /** @type {api.Cloakroom["claimAll"]} */
-  async claimAll(ids) {
+  /** @type {<Id>(ids: Iterable<Id>, options?: unknown) => Promise<api.Claimed<Id>>} */
+  async claimAll(ids, options) {
+    checkOptions("claimAll", options);
     return claimAll((call) => this.#write(call), list(ids));
   }
 
@@ -218,8 +223,9 @@ class Cloakroom {
     return (await this.#write({ method: "POST", path }, checkId(id))).body;
   }
 
-  /** @type {api.Cloakroom["erasureStatus"]} */
-  async erasureStatus(id) {
+  /** @type {(id: string, options?: unknown) => Promise<api.ErasureStatus>} */
+  async erasureStatus(id, options) {
+    checkOptions("erasureStatus", options);
     return (await this.#write({ method: "GET", path: `${pathOf(id)}/erasure` })).body;
   }
 
@@ -249,8 +255,9 @@ class Cloakroom {
     return this.#find({ method: "POST", path: "/v1/subjects/by-source/lookup", headers, body });
   }
 
-  /** @type {api.Cloakroom["tieSource"]} */
-  async tieSource(id, { issuer, subject }) {
+  /** @type {(id: string, source: api.Source, options?: unknown) => Promise<api.Written>} */
+  async tieSource(id, { issuer, subject }, options) {
+    checkOptions("tieSource", options);
     const body = encode({ issuer, subject });
     return this.#store({ method: "PUT", path: `${pathOf(id)}/source`, body }, checkId(id));
   }

@@ -3,7 +3,8 @@
 const READ = ["purpose", "after", "linearizable"];
 const RESOLVE = [...READ, "form", "partialBudget"];
 const NAME = [...RESOLVE, "context", "field", "noun"];
-const SEARCH = ["equals", "contains", "limit", "cursor", "fields", "domain", "context"];
+const ORDER = ["order", "orderBy", "locale"];
+const SEARCH = [...READ, "equals", "contains", "limit", "cursor", "fields", "domain", "context", ...ORDER];
 const WRITE = ["ttl", "context", "idempotencyKey"];
 const NEW_PERSON = ["domain", "provisional"];
 const MINT = ["origin", "ttl", "purpose"];
@@ -16,20 +17,26 @@ const KNOWN = {
   cache: ["maxBytes", "maxAge", "silence"],
   Sealer: ["fields", "keys"],
   "a sealed field": ["readers", "label"],
+  name: NAME,
   names: NAME,
   resolve: [...RESOLVE, "context"],
   get: [...READ, "context"],
-  search: [...READ, ...SEARCH, "order", "orderBy", "locale"],
+  search: SEARCH,
+  searchPages: SEARCH,
   findByEmail: [...READ, "field", "domain"],
   arrange: [...READ, "contains", "order", "locale"],
   deposit: [...WRITE, ...NEW_PERSON],
   signUp: ["ttl", "context", ...NEW_PERSON],
+  claim: [],
+  claimAll: [],
   update: [...WRITE, "version"],
   erase: [],
   scheduleErasure: ["blockSource"],
+  erasureStatus: [],
   cancelErasure: ["takeBack"],
   findOrCreate: [...WRITE, "domain"],
   lookUp: ["domain"],
+  tieSource: [],
   mintRead: [...RESOLVE, "origin", "ttl", "fields"],
   mintDeposit: [...MINT, ...NEW_PERSON],
   mintUpdate: MINT,

@@ -38,12 +38,16 @@ test("every call rejects an unknown option, sends nothing, and quotes no data", 
     () => client.arrange([ID], "email", options),
     () => client.deposit({}, options),
     () => client.signUp({}, "0123456789abcdef", silent, options),
+    () => client.claim(ID, options),
+    () => client.claimAll([ID], options),
     () => client.update(ID, {}, options),
     () => client.erase(ID, options),
     () => client.scheduleErasure(ID, options),
+    () => client.erasureStatus(ID, options),
     () => client.cancelErasure(ID, options),
     () => client.findOrCreate(source, {}, options),
     () => client.lookUp(source, options),
+    () => client.tieSource(ID, source, options),
     () => client.mintRead([ID], options),
     () => client.mintDeposit([], options),
     () => client.mintUpdate(ID, [], options),
@@ -52,8 +56,10 @@ test("every call rejects an unknown option, sends nothing, and quotes no data", 
     () => revealStream(client, [], {}, options).next(),
     () => revealMarkers(client, [], [], options),
   ];
-  for (const call of calls)
-    await assert.rejects(call, /^TypeError: \w+ has no option "ifMatch". Its options: /, `${call}`);
+  for (const call of calls) {
+    const [, name] = `${call}`.match(/(\w+)\(/);
+    await assert.rejects(call, RegExp(`^TypeError: ${name} has no option "ifMatch". Its options: `), name);
+  }
   for (const data of [{ "secret@example.org": 1 }, "secret"]) {
     await assert.rejects(client.get(ID, data), (error) => error instanceof TypeError && !/secret/.test(error.message));
   }
