@@ -249,6 +249,17 @@ func (d *decoder) deposit(body []byte, out *Deposit) error {
 	return d.End()
 }
 
+// subjectMembers lists the members that [decoder.subject] takes.
+func subjectMembers(bySource, batch bool) string {
+	switch {
+	case bySource:
+		return "issuer, subject, fields, domain or ttl"
+	case batch:
+		return "id, fields, domain, ttl, provisional or take_over"
+	}
+	return "fields, domain, ttl, provisional or take_over"
+}
+
 // subject decodes one subject. In a batch it may have an id. If source is not nil, subject also decodes the
 // members issuer and subject into it.
 func (d *decoder) subject(out *Deposit, source *Source, batch bool) error {
@@ -292,7 +303,7 @@ func (d *decoder) subject(out *Deposit, source *Source, batch bool) error {
 				return err
 			}
 		}
-		return d.Fail("unknown member")
+		return d.Fail("unknown member (want " + subjectMembers(source != nil, batch) + ")")
 	})
 	if err != nil {
 		return err
@@ -398,7 +409,7 @@ func (d *decoder) patch(body []byte, out *Deposit) error {
 			out.From, err = d.id()
 			return err
 		}
-		return d.Fail("unknown member")
+		return d.Fail("unknown member (want fields, ttl or from)")
 	})
 	if err == nil {
 		err = d.End()

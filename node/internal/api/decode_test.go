@@ -318,3 +318,16 @@ func TestDecodeAllocatesNothing(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 }
+
+func TestAnUnknownMemberOfAPersonIsAnsweredWithTheKnownOnes(t *testing.T) {
+	var d decoder
+	body := []byte(`{"` + marker + `":1,"fields":{}}`)
+	for want, err := range map[string]error{
+		"unknown member (want fields, domain, ttl, provisional or take_over) at byte ": d.deposit(body, new(Deposit)),
+		"unknown member (want fields, ttl or from) at byte ":                           d.patch(body, new(Deposit)),
+	} {
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), marker) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
