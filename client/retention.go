@@ -28,6 +28,7 @@ type IndexPreview struct {
 // written again.
 type LongerPreview struct {
 	Name      string    `json:"name"`
+	Purposes  []string  `json:"purposes,omitempty"` // the field's purposes; a renewal reads with one of them
 	Kept      int       `json:"kept"`               // values that expire before the new retention would end them
 	First     time.Time `json:"first,omitzero"`     // when the first of them expires
 	Uncounted bool      `json:"uncounted,omitzero"` // a shard did not answer, so Kept and First are zero

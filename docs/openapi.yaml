@@ -2489,6 +2489,7 @@ components:
       required: [name, kept]
       properties:
         name: { type: string }
+        purposes: { type: array, items: { type: string }, description: "The field's purposes. A renewal reads with one of them." }
         kept: { type: integer, description: "Values that expire before the new retention would end them." }
         first: { type: string, format: date-time, description: "When the first of them expires." }
         uncounted: { type: boolean, description: "A shard did not answer, so `kept` is 0." }

@@ -132,7 +132,8 @@ func TestHealthReportsAShorterRetentionUntilItIsUndone(t *testing.T) {
 		h := mustStart(t)
 		h.deposit(withEmail("ada@example.org"))
 		h.call("PUT", "/v1/schema", h.schemaWithRetention("10d")).want(t, 200, "")
-		follow(t, h.node, "apply the former retention", func() {
+		h.call("PUT", "/v1/schema", h.schemaWithRetention("20d")).want(t, 200, "")
+		follow(t, h.node, "apply the retention with which they were written", func() {
 			h.call("PUT", "/v1/schema", h.schemaWithRetention("10y")).want(t, 200, "")
 		})
 	})

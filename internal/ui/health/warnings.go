@@ -82,13 +82,14 @@ func (c *Cluster) warnOfRetention(r *Report) {
 	}
 	for _, f := range c.Expiring.Fields {
 		if f.Outdated > 0 {
-			text := fmt.Sprintf("%d values of %s expire within 30 days, because they were written before its retention became longer", f.Outdated, f.Field)
+			text := fmt.Sprintf("values of %s that expire within 30 days, because they were written before its retention became longer: %d", f.Field, f.Outdated)
 			r.addFinding(healthcode.Retention, "", text,
 				`to keep them, write them again with export and import --update, as "Lengthen a retention" in docs/govern/retention.md says`)
 		}
 		if f.Shortened > 0 {
-			text := fmt.Sprintf("the shorter retention of %s applies from %s, and ends %d values within 30 days", f.Field, f.From.Format(time.RFC3339), f.Shortened)
-			r.addFinding(healthcode.Retention, "", text, "to keep them, apply the former retention with `cloakroom schema sync` before that time")
+			text := fmt.Sprintf("the shorter retention of %s applies from %s, and ends %d of its values within 30 days", f.Field, f.From.Format(time.RFC3339), f.Shortened)
+			r.addFinding(healthcode.Retention, "", text,
+				"to keep them, apply the retention with which they were written, using `cloakroom schema sync` before that time")
 		}
 	}
 }

@@ -237,13 +237,21 @@ func runResolve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 	} else {
 		err = cli.PrintTable(env.Out, resolvedTable(ids, got, q.Fields))
 		if n := len(got.Missing); n > 0 {
-			fmt.Fprintf(env.Err, "%d of %d ids are not known. They may be erased, expired or restricted.\n", n, len(ids))
+			fmt.Fprintf(env.Err, "%d of %d ids are not known. They may be erased, expired or restricted. %s.\n", n, len(ids), objectionHint(q.Purpose))
 		}
 	}
 	if err == nil && len(got.Unavailable) > 0 {
 		return fmt.Errorf("%d of %d ids: %w", len(got.Unavailable), len(ids), cloakroom.ErrUnavailable)
 	}
 	return errors.Join(err, checkPage(env, distinct(ids), got.Subjects))
+}
+
+// objectionHint says how an objection can hide a person from a read with this purpose.
+func objectionHint(purpose string) string {
+	if purpose == "" {
+		return "An objection to any purpose also hides a person, unless you give --purpose"
+	}
+	return "Somebody who has objected to this purpose is hidden too"
 }
 
 // warnOfWithheld names withheld fields, each once.
@@ -315,6 +323,9 @@ func getCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 			defer server.Close()
 			q.AllowStale = !linearizable
 			found, err := server.Get(c.Context(), ids[0], q)
+			if errors.Is(err, cloakroom.ErrNotFound) {
+				return fmt.Errorf("%w\n%s", err, objectionHint(q.Purpose))
+			}
 			if err != nil {
 				return err
 			}

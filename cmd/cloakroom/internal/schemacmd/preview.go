@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,6 +50,8 @@ func runPreview(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path 
 		return cli.PrintJSON(env.Out, preview)
 	case len(preview.Fields) == 0 && len(preview.Retired) == 0 && len(preview.Longer) == 0:
 		fmt.Fprintln(env.Out, "No stored value expires earlier. A shorter retention would reach them only with access.strict.")
+	case len(preview.Retired) == 0 && !slices.ContainsFunc(preview.Fields, endsValues):
+		fmt.Fprintln(env.Out, "No stored value expires earlier.")
 	}
 	if preview.Index.Bytes > 0 {
 		fmt.Fprintf(env.Out, "The search index grows by at least %s of record memory on the node with the most replicas.\n", cli.FormatBytes(preview.Index.Bytes))
@@ -66,7 +69,7 @@ func printPreview(w io.Writer, preview client.SchemaPreview) {
 		if !f.RestoreUntil.IsZero() {
 			undo = fmt.Sprintf("`cloakroom schema restore %s` undoes that until %s.", f.Name, f.RestoreUntil.Format(time.RFC3339))
 		}
-		fmt.Fprintf(w, "%s: this schema retires the field and hides its %d stored values. %s\n", f.Name, f.Stored, undo)
+		fmt.Fprintf(w, "%s: this schema retires the field and hides its %s. %s\n", f.Name, storedValues(f.Stored), undo)
 	}
 	for _, f := range preview.Restorable {
 		if f.Reused {
@@ -74,8 +77,10 @@ func printPreview(w io.Writer, preview client.SchemaPreview) {
 		}
 	}
 	for _, f := range preview.Fields {
-		fmt.Fprintf(w, "%s: %d of %d stored values expire earlier, %d of them at %s\n",
-			f.Name, f.Shortened, f.Stored, f.Hidden, f.From.Format(time.RFC3339))
+		if endsValues(f) {
+			fmt.Fprintf(w, "%s: %d of %s will expire earlier, %d of them when the grace period ends at %s. Until then, you can undo the change.\n",
+				f.Name, f.Shortened, storedValues(f.Stored), f.Hidden, f.From.Format(time.RFC3339))
+		}
 	}
 	for _, f := range preview.Longer {
 		printLonger(w, f)
@@ -83,6 +88,15 @@ func printPreview(w io.Writer, preview client.SchemaPreview) {
 	if preview.Estimated {
 		fmt.Fprintln(w, "These numbers are estimated from a sample.")
 	}
+}
+
+func endsValues(f client.FieldPreview) bool { return f.Shortened > 0 }
+
+func storedValues(n int) string {
+	if n == 1 {
+		return "1 stored value"
+	}
+	return fmt.Sprintf("%d stored values", n)
 }
 
 // printLonger says that the stored values of a field keep their expiry, and how to renew them.
@@ -93,13 +107,23 @@ func printLonger(w io.Writer, f client.LongerPreview) {
 	case f.Kept == 0:
 		fmt.Fprintf(w, "%s: no stored value needs a renewal.\n", f.Name)
 		return
+	case f.Kept == 1:
+		fmt.Fprintf(w, "%s: 1 stored value keeps its expiry, and ends at %s.\n", f.Name, f.First.Format(time.RFC3339))
 	default:
 		fmt.Fprintf(w, "%s: %d stored values keep their expiry, and the first ends at %s.\n", f.Name, f.Kept, f.First.Format(time.RFC3339))
+	}
+	purpose := "" // without one, the export would omit everybody who has objected to anything
+	if len(f.Purposes) > 0 {
+		purpose = " --purpose " + f.Purposes[0]
 	}
 	ttl := ""
 	if f.TTL != "" {
 		ttl = " --ttl " + f.TTL
 	}
 	fmt.Fprintf(w, "  To renew them after the change, list their pseudonyms in people.csv, and run:\n"+
-		"  cloakroom export people.csv --field %s | cloakroom import - --id pseudonym --update --ignore-unknown%s\n", f.Name, ttl)
+		"  cloakroom export people.csv --field %s%s | cloakroom import - --id pseudonym --update --ignore-unknown%s%s\n", f.Name, purpose, purpose, ttl)
+	if len(f.Purposes) > 1 {
+		fmt.Fprintf(w, "  That omits those who have objected to %s. For them, repeat it with the field's other purposes: %s.\n",
+			f.Purposes[0], strings.Join(f.Purposes[1:], ", "))
+	}
 }

@@ -48,6 +48,7 @@ type censusField struct {
 // longerField is a field whose retention the change makes longer. Its stored values keep their expiry.
 type longerField struct {
 	Name      string    `json:"name"`
+	Purposes  []string  `json:"purposes,omitempty"` // a renewal reads with one of them
 	Kept      int       `json:"kept"`
 	First     time.Time `json:"first,omitzero"`
 	Uncounted bool      `json:"uncounted,omitzero"`
@@ -185,7 +186,7 @@ func keepsLonger(old, f *directory.Field) bool {
 
 // asLonger describes a field that keeps values longer than old. counted says whether every shard has answered.
 func (f *censusField) asLonger(old *directory.Field, counted bool) longerField {
-	longer := longerField{Name: f.Name, Uncounted: !counted}
+	longer := longerField{Name: f.Name, Purposes: f.after.Purposes, Uncounted: !counted}
 	if counted && f.kept > 0 {
 		longer.Kept = f.kept
 		longer.First = dates.FromUnix(f.first)
@@ -291,7 +292,7 @@ func (s *Manager) describeReach(ctx context.Context, change *directory.SetSchema
 	}
 	for _, f := range c.Longer {
 		if f.Kept > 0 {
-			lines = append(lines, fmt.Sprintf("The field %s has %s%d values that keep their expiry until they are written again.", f.Name, about, f.Kept))
+			lines = append(lines, fmt.Sprintf("Values of the field %s that keep their expiry until they are written again: %s%d.", f.Name, about, f.Kept))
 		}
 	}
 	for _, f := range c.Retired {

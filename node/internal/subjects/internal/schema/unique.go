@@ -47,7 +47,8 @@ func (s *Manager) refuseDuplicates(ctx context.Context, c *access.Caller, change
 			reason = "cannot get compare: canonical, because it would have duplicates (%s): 'cloakroom duplicates --canonical' lists them"
 		}
 		if f.Unchecked && f.Compare != "" {
-			reason += ": make the values differ, or give the field compare: none if other spellings may count as other values"
+			reason += ": make the values differ. To list those that differ only in spelling, give the field compare: none, " +
+				"and then run 'cloakroom duplicates --canonical'"
 		}
 		if count, err := s.duplicates(ctx, c, &next); err != nil {
 			return nil, err
