@@ -69,8 +69,8 @@ func (w *write) authorizeItems() error {
 	return nil
 }
 
-// replacedFields returns those of the granted fields that a put removes if it omits them. They are the fields that a read
-// with the same grant and purpose shows, so a caller who sends a person back loses no value that it has not seen.
+// replacedFields returns those of the granted fields that a put removes if it omits them. They are the fields that the
+// purpose covers, as in a read, so a caller who sends a person back loses no value that it has not seen.
 func (w *write) replacedFields(granted policy.Fields, purpose policy.Purpose) policy.Fields {
 	switch {
 	case w.req.KeepOmitted:
