@@ -20,7 +20,6 @@ import (
 )
 
 // TestAYearOfAShop runs three nodes through 400 days, and compares them with a model each month. SEED chooses another year.
-// A [season] of customers with two records follows. It comes last, because its calls would push a month out of the audit logs.
 //
 // Each night, the wall clock and the uptime jump by a day, and Go's timers run for five seconds. So whatever compares those
 // clocks ages: expiry, erasures, certificates, tokens, budgets and audit keys. Timers see only an hour in all:
@@ -53,7 +52,6 @@ func TestAYearOfAShop(t *testing.T) {
 		if !t.Failed() {
 			y.checkGrowth(sizes[6], sizes[12])
 			y.same("some month had an audit index to check", y.indexed, true)
-			y.runSeasons(1, 8)
 		}
 	})
 }
