@@ -68,7 +68,7 @@ func TestEachRoleDoesItsJobAndNoOther(t *testing.T) {
 				{"app privacy", "GET", "/v1/subjects/" + id, ""},
 				{"privacy", "GET", "/v1/subjects/" + id + "/report", ""},
 				{"app eraser privacy", "POST", "/v1/subjects/" + id + "/erasure", ""},
-				{"privacy", "POST", "/v1/subjects/" + id + "/erasure/cancel", ""},
+				{"app eraser privacy", "POST", "/v1/subjects/" + id + "/erasure/cancel", ""},
 				{"eraser privacy", "DELETE", "/v1/subjects/" + id, ""},
 			} {
 				if a := h.callWithRetry(job.method, job.path, job.body, as...); (a.status < 300) != strings.Contains(job.roles, role.Name) || a.status >= 300 && a.status != 403 {

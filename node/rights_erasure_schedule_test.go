@@ -86,7 +86,7 @@ func TestAScheduledErasureHidesThePersonUntilItIsCancelled(t *testing.T) {
 		h.wantFound(hasEmail("a@example.org"), nil)
 		h.call("POST", bySource+"/lookup", sourceMember(issuer, "s")).want(t, 404, "not-found")
 
-		h.callSubject("POST", first, "/erasure/cancel", "", asDelayed...).want(t, 403, "denied")
+		h.callSubject("POST", first, "/erasure/cancel", "", asDelayed...).want(t, 403, "denied") // staff have asked too
 		if got := h.cancelErasure(first); got.ValueTaken || got.SourcesTaken {
 			t.Errorf("got %+v", got)
 		}

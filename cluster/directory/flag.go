@@ -64,6 +64,11 @@ type Flag struct {
 	First ID `json:"first,omitzero"`
 	// Due is the end of a scheduled erasure's delay, in unix seconds.
 	Due uint32 `json:"due,omitempty"`
+	// Taken says that somebody has begun to take a unique value from the person of a scheduled erasure. Since cluster level 11.
+	Taken bool `json:"taken,omitempty"`
+	// By is the only principal that has asked for a scheduled erasure, and so may cancel it. It is empty if there is no such
+	// principal, and always below cluster level 11. No other principal ever gets the name, because a revoked one keeps it.
+	By string `json:"by,omitempty"`
 	// Issuer is the keyed tag of the issuer of a [TakenSource], or 0 if that is unknown.
 	Issuer uint64 `json:"issuer,omitempty"`
 }
@@ -82,7 +87,9 @@ func (f *Flag) valid() bool {
 	case int(f.Slot) >= cloakroom.Slots, f.Issuer != 0 && f.Kind != TakenSource:
 		return false
 	case f.Kind == ScheduledErasure || f.Due != 0:
-		return f.Kind == ScheduledErasure && f.Due > f.Since && f.Purpose == ""
+		return f.Kind == ScheduledErasure && f.Due > f.Since && f.Purpose == "" && (f.By == "" || cloakroom.ValidName(f.By))
+	case f.Taken, f.By != "":
+		return false
 	case f.Kind != SourceBlock && (f.Kind == Link || f.Kind.OfTakeover()) != (f.First != ID{}):
 		return false
 	case f.Kind == Restriction, f.Kind == Objection:
@@ -239,23 +246,51 @@ func (s *Flags) set(f Flag, on bool) bool {
 	return true
 }
 
+// stored returns the flag that has the place of f in the set, or the zero flag.
+func (s *Flags) stored(f Flag) Flag {
+	list := s.In(f.Slot)
+	if at, there := slices.BinarySearchFunc(list, f, compareFlags); there {
+		return list[at]
+	}
+	return Flag{}
+}
+
+// place adds a flag, and reports whether that changed the set. An erasure that a second principal asks for loses its [Flag.By].
+func (s *Flags) place(f Flag) bool {
+	if old := s.stored(f); old.By != "" && old.By != f.By {
+		s.set(old, false)
+		f = old
+		f.By = ""
+	}
+	return s.set(f, true)
+}
+
 // SetFlags removes the flags in Lift and adds those in Place, all or none. A flag that already exists
 // keeps its times. It needs level 1.
 type SetFlags struct {
 	Lift  []Flag `json:"lift,omitempty"`
 	Place []Flag `json:"place,omitempty"`
+	// IfUnchanged refuses the command with [Conflict] unless each flag in Lift is stored exactly as given. It needs level 11.
+	IfUnchanged bool `json:"if_unchanged,omitempty"`
 }
 
 func setFlags(next *View, cmd *SetFlags) Result {
 	if len(cmd.Lift)+len(cmd.Place) > MaxFlagChanges {
 		return invalid(fmt.Sprintf("more than %d flags in one command", MaxFlagChanges))
 	}
+	if cmd.IfUnchanged && slices.ContainsFunc(cmd.Lift, func(f Flag) bool { return !f.valid() || next.Flags.stored(f) != f }) {
+		return conflict("a flag has changed since it was read")
+	}
 	changed := false
 	for i, f := range slices.Concat(cmd.Lift, cmd.Place) {
 		if has := next.Features(); !f.valid() || f.First != (ID{}) && (f.Kind == SourceBlock && !has.BlockOwners() || f.Kind == ScheduledErasure && !has.TakeBack()) {
 			return invalid("a malformed flag")
 		}
-		changed = next.Flags.set(f, i >= len(cmd.Lift)) || changed
+		if i < len(cmd.Lift) {
+			changed = next.Flags.set(f, false) || changed
+		} else {
+			changed = next.Flags.place(f) || changed
+		}
 	}
 	for _, f := range slices.Concat(cmd.Lift, cmd.Place) {
 		next.Flags.dropUnusedLinks(f.Slot)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/binary"
+	"slices"
 
 	"cloakroom"
 )
@@ -62,6 +63,13 @@ func (f *Flag) rest() []byte {
 	if f.Due != 0 {
 		b = binary.BigEndian.AppendUint32(b, f.Due)
 	}
+	if f.Taken || f.By != "" {
+		var taken byte
+		if f.Taken {
+			taken = 1
+		}
+		return slices.Concat(b, f.First[:], []byte{taken}, []byte(f.By))
+	}
 	if f.First != (ID{}) {
 		b = append(b, f.First[:]...)
 	}
@@ -83,7 +91,10 @@ func (f *Flag) setRest(b []byte) {
 	if len(b) >= len(f.First) {
 		f.First, b = ID(b), b[len(f.First):]
 	}
-	if len(b) >= 8 {
+	if f.Kind == ScheduledErasure && len(b) > 0 {
+		f.Taken = b[0] == 1
+		f.By = string(b[1:])
+	} else if len(b) >= 8 {
 		f.Issuer = binary.BigEndian.Uint64(b)
 	}
 }

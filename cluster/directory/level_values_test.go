@@ -91,7 +91,7 @@ var carriers = map[string]func(v *View, value string) []*Command{
 
 // unenumerated lists the strings and integers, of levels above 4, whose values the machine does not choose from a list.
 var unenumerated = []string{"NoteExpiry.Slots",
-	"JoinToken.Epoch", "Stop.Node", "Stop.Incarnation", "Stop.At",
+	"Flag.By", "JoinToken.Epoch", "Stop.Node", "Stop.Incarnation", "Stop.At",
 	"Loader.Node", "Loader.Folder", "Loader.Complete", "Loader.Failure", "SetLoader.Incarnation", "Loss.From", "Loss.Until",
 	"Approval.Seen", "SpendApproval.Hash", "Target.Principal", "Target.Platform", "Target.Logins",
 	"Platform.Name", "Platform.Iss", "Platform.KeysURL", "Platform.CA", "PlatformKey.ID", "PlatformKey.PKIX", "PutPlatform.By",

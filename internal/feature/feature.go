@@ -30,3 +30,6 @@ func (l Level) OtherHistoryFiles() bool { return l >= 11 }
 
 // SignInByName reports whether naming the gateway's field widens a grant for all fields.
 func (l Level) SignInByName() bool { return l >= 11 }
+
+// OwnErasures reports whether a scheduled erasure records who has asked for it, and that its person has lost a value.
+func (l Level) OwnErasures() bool { return l >= 11 }

@@ -83,7 +83,8 @@ func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakr
 }
 
 // schedule places the flag of a scheduled erasure, and the blocks that req asks for. If the person already awaits
-// erasure, it places them again without a charge, because the earlier call may not have finished.
+// erasure, it places them again without a charge, because the earlier call may not have finished, and because the
+// directory must learn that a second principal has asked.
 func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Caller, id cloakroom.Pseudonym) error {
 	p, err := s.findToSchedule(ctx, req, c, id)
 	if err != nil {
@@ -105,7 +106,12 @@ func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Call
 			return err
 		}
 	}
-	place := []directory.Flag{s.flags.NewErasure(&p, c.EraseDelay())}
+	flag := s.flags.NewErasure(&p, c.EraseDelay())
+	// Only the action rights lifts blocks, so an erasure that blocks sources is nobody's own.
+	if !req.BlockSource && s.cluster.Directory().Features().OwnErasures() {
+		flag.By = c.Principal
+	}
+	place := []directory.Flag{flag}
 	if req.BlockSource {
 		blocks, err := s.ownBlocks(ctx, &p)
 		if err != nil {

@@ -13,13 +13,30 @@ import (
 // subject keeps the two consistent. Whoever removes something from such a person reads the version, then checks the
 // flag in a valid view, and then sends a command that expects that version. A cancellation lifts the flag, waits for
 // all views, and then changes the version. So nothing is removed after a cancellation was confirmed.
+//
+// Only staff cancel the erasure of a person who has lost a value. The directory decides between a taker and any other
+// cancellation: the taker marks the flag before it removes the value, and the cancellation lifts only an unchanged flag.
+
+// ErrMarked refuses to cancel the erasure of a person who has lost a unique value or a login.
+var ErrMarked = cloakroom.Because(cloakroom.ErrConflict,
+	"somebody else has taken a unique value or a login of this person, so only a token with the action rights "+
+		"can cancel the erasure: use 'cloakroom erase --cancel'")
+
+// Marked reports whether a person has lost a unique value or a login. erasure is their scheduled erasure, or nil. It
+// keeps the mark when a shard is lost, or restored from an older backup.
+func Marked(record *command.SubjectRecord, erasure *directory.Flag) bool {
+	if erasure != nil && erasure.Taken {
+		return true
+	}
+	return record.SignUp&(command.ValueTaken|command.SourcesTaken) != 0
+}
 
 // Cancellation is the result of cancelling one person's scheduled erasure.
 type Cancellation struct {
 	Lifted       []directory.Flag // the scheduled erasure and its blocks; empty if there was none
 	ValueTaken   bool             // another person has taken over a unique value, which this person now lacks
 	SourcesTaken bool             // another person has taken over a source, and this person now has none
-	Err          error            // [cloakroom.ErrErased] if the person is erased already
+	Err          error            // [cloakroom.ErrErased] if the person is erased already, or a refusal such as [ErrMarked]
 }
 
 // ScheduledErasure returns the scheduled erasure of the person with that first pseudonym, or nil.
@@ -50,8 +67,14 @@ func (s *Store) Release(ctx context.Context, id cloakroom.Pseudonym, version clo
 	if err := s.Access.CheckView(rules, 0); err != nil {
 		return err
 	}
-	if s.ScheduledErasure(rules.View, id) == nil {
+	erasure := s.ScheduledErasure(rules.View, id)
+	if erasure == nil {
 		return ErrChanged
+	}
+	if !erasure.Taken && rules.View.Features().OwnErasures() {
+		if err := s.markErasure(ctx, *erasure); err != nil {
+			return err
+		}
 	}
 	return s.ReleaseNow(ctx, id, version, field)
 }
@@ -82,4 +105,29 @@ func (s *Store) hideScheduled(t *SourcePath) {
 	if t.Known && s.AwaitsErasure(t.ID) {
 		t.Known, t.AwaitsErasure = false, true
 	}
+}
+
+// markErasure sets [directory.Flag.Taken] in a scheduled erasure.
+func (s *Store) markErasure(ctx context.Context, erasure directory.Flag) error {
+	marked := erasure
+	marked.Taken = true
+	_, err := s.SwapFlags(ctx, []directory.Flag{erasure}, []directory.Flag{marked})
+	return err
+}
+
+// SwapFlags lifts and places flags, and returns the epoch of a view with that change. If a flag to lift has changed, it
+// only waits for a view that shows this, and returns [ErrChanged].
+func (s *Store) SwapFlags(ctx context.Context, lift, place []directory.Flag) (epoch uint64, err error) {
+	change := directory.SetFlags{Lift: lift, Place: place, IfUnchanged: true}
+	result, err := s.Cluster.ProposeDirectory(ctx, &directory.Command{SetFlags: &change})
+	if err != nil {
+		return 0, err
+	}
+	if result.Code != directory.Conflict {
+		return result.Epoch, result.Err()
+	}
+	if err := s.Cluster.SettleView(ctx, result.Epoch); err != nil {
+		return 0, err
+	}
+	return 0, ErrChanged
 }

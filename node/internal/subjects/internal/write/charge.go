@@ -25,6 +25,13 @@ func (wr *Writer) ChargeErasure(ctx context.Context, c *access.Caller, id cloakr
 	return wr.spend(ctx, c, directory.EraseBudget, ids)
 }
 
+// ChargeChange counts a person against the change budgets of c.
+func (wr *Writer) ChargeChange(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym) error {
+	ids := []cloakroom.Pseudonym{id}
+	defer clear(ids)
+	return wr.spend(ctx, c, directory.ChangeBudget, ids)
+}
+
 // charge counts the stored people whom this attempt would change, all or none. It never compares values, because the
 // cost would confirm a guess. A person whom an earlier attempt has counted costs nothing more.
 func (w *write) charge(ctx context.Context) error {
