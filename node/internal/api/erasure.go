@@ -5,6 +5,7 @@ import (
 	"context"
 	"strconv"
 	"strings"
+	"time"
 
 	"cloakroom"
 	"cloakroom/internal/problem"
@@ -19,6 +20,30 @@ var (
 	cancelErasureResource   = resource{post: &call{name: "cancel-erase", people: writes, serve: handleCancelErasure, write: true, query: true}}
 	pendingErasuresResource = reader(&call{name: "pending-erasures", people: neither, serve: handlePendingErasures, query: true})
 )
+
+// AwaitsErasure refuses a login whose person awaits erasure. It is a [cloakroom.ErrErased].
+type AwaitsErasure struct {
+	EraseAt time.Time
+	ID      cloakroom.Pseudonym // in the login's domain; zero if the person has none there
+}
+
+func (e *AwaitsErasure) Error() string { return e.Unwrap().Error() }
+
+func (e *AwaitsErasure) Unwrap() error {
+	return cloakroom.Because(cloakroom.ErrErased,
+		"the person awaits erasure, and keeps the login until then: cancel the erasure if they want to stay")
+}
+
+// appendMembers appends the members that the refusal adds to its problem.
+func (e *AwaitsErasure) appendMembers(dst []byte) []byte {
+	dst = append(dst, `,"erase_at":"`...)
+	dst = e.EraseAt.UTC().AppendFormat(dst, time.RFC3339)
+	if e.ID != (cloakroom.Pseudonym{}) {
+		dst = append(dst, `","id":"`...)
+		dst = e.ID.AppendText(dst)
+	}
+	return append(dst, '"')
+}
 
 func handleErasure(method func(Rights, context.Context, *Request, cloakroom.Pseudonym) ([]byte, error)) func(*exchange) error {
 	return func(x *exchange) error {

@@ -19,6 +19,9 @@ func appendProblem(dst []byte, p problem.Kind, err error, id RequestID) []byte {
 	dst = append(id.AppendText(dst), `","request":"`...)
 	dst = id.AppendText(dst)
 	dst = append(dst, '"')
+	if login, refused := errors.AsType[*AwaitsErasure](err); refused {
+		dst = login.appendMembers(dst)
+	}
 	var faults cloakroom.Faults
 	var about interface{ Faults() cloakroom.Faults } // an error of another kind that names fields
 	if errors.As(err, &faults) {

@@ -103,7 +103,7 @@ func (r Rights) pendingErasure(ctx context.Context, c *access.Caller,
 		return status, c.CoversAllDomains(), nil
 	}
 	status.ID, visible, err = r.s.store.PseudonymWhere(ctx, &p.Subject, c.Grant.Domains.Has)
-	if seesOnlyDays(c, &p) || status.ID != p.ID {
+	if c.SeesOnlyDays(p.Domain) || status.ID != p.ID {
 		status.ScheduledAt = status.ScheduledAt.Truncate(dates.Day)
 		status.EraseAt = status.EraseAt.Truncate(dates.Day)
 	}

@@ -184,7 +184,7 @@ func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakr
 		status.Held = p.Record.Held || s.flags.SharedHold(&p) != nil
 		status.Unknown = p.Record.IsZero() && s.awaitsLostPeople()
 		status.Replaced = flag.First != directory.ID{}
-		if seesOnlyDays(c, &p) {
+		if c.SeesOnlyDays(p.Domain) {
 			status.EraseAt = status.EraseAt.Truncate(dates.Day)
 		}
 		if blocking {

@@ -11,7 +11,6 @@ import (
 	"cloakroom/internal/dates"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
@@ -92,7 +91,7 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	}
 	doc := r.buildReport(rd, &p)
 	doc.SeenBy, doc.Gaps = readers, gaps
-	if seesOnlyDays(rd.caller, &p) {
+	if rd.caller.SeesOnlyDays(p.Domain) {
 		doc.keepOnlyDays()
 	}
 	rest := mustJSON(doc)
@@ -182,14 +181,6 @@ func (r Rights) buildReport(request *read, p *flags.Person) report {
 		doc.About[f.Name] = about
 	}
 	return doc
-}
-
-// The times of a person's flags, values and readers are the same in all domains. Exact times would let two
-// domains match their pseudonyms.
-
-// seesOnlyDays reports whether times about p must be truncated to days for c.
-func seesOnlyDays(c *access.Caller, p *flags.Person) bool {
-	return p.Domain != cloakroom.DefaultDomain && !c.CoversAllDomains()
 }
 
 func (d *flagsDocument) keepOnlyDays() {

@@ -147,7 +147,7 @@ type flagsDocument struct {
 
 func (r Rights) flagsText(c *access.Caller, p *flags.Person) []byte {
 	d := r.describe(p)
-	if seesOnlyDays(c, p) {
+	if c.SeesOnlyDays(p.Domain) {
 		d.keepOnlyDays()
 	}
 	return mustJSON(d)

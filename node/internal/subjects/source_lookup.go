@@ -55,7 +55,7 @@ func (s *Service) lookUp(ctx context.Context, how store.ReadOptions, source *api
 	}
 	id, has, err := s.store.PseudonymIn(ctx, how, &t, domain)
 	var now store.PersonState
-	if has {
+	if has && t.Known {
 		now, err = s.store.StateOf(ctx, how, &t)
 	}
 	switch {

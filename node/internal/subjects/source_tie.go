@@ -109,7 +109,7 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 	switch {
 	case err != nil:
 		return err
-	case now.Known && now.ID != person.ID, now.AwaitsErasure && t.source == nil:
+	case now.Known && now.ID != person.ID, now.AwaitsErasure:
 		return errSourceTaken
 	case now.Known && now.Issuer != record.IssuerTag{}:
 		return nil
@@ -117,12 +117,6 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 	second, err := s.secondHandle(ctx, t, &person, &now)
 	if err != nil || now.Known { // if the source is known, only its issuer tag was missing
 		return err
-	}
-	if now.AwaitsErasure {
-		if err := s.writer.FreeSource(ctx, *t.entry, &now); err != nil {
-			return err
-		}
-		return store.ErrChanged // the source is free now, so the tie is retried
 	}
 	if now.DeadEnd() {
 		if err := s.store.Unforward(ctx, &now); err != nil {

@@ -228,3 +228,9 @@ func (c *Caller) Narrow(g *BrowserGrant) *Caller {
 	grant.Fields, grant.Form = grant.Fields.And(g.Fields), min(grant.Form, g.Form)
 	return &narrowed
 }
+
+// SeesOnlyDays reports whether times about a pseudonym of that domain must be truncated to days for c. The times of a
+// person's flags, values and readers are the same in all domains, so exact ones would let two domains match their pseudonyms.
+func (c *Caller) SeesOnlyDays(domain cloakroom.Domain) bool {
+	return domain != cloakroom.DefaultDomain && !c.CoversAllDomains()
+}

@@ -52,8 +52,8 @@ func (m *Manager) BlocksOwned(ctx context.Context, p *Person) (owned []directory
 	return owned, err
 }
 
-// RefusesLogin reports whether a person's flags keep their sources from creating another person during the delay of an erasure.
-// purpose is that of the call, or "". Unlike [Restricts], it lets somebody who objects to a newsletter sign up again.
+// RefusesLogin reports whether a person's flags hide even their scheduled erasure from a login. purpose is that of
+// the call, or "". Unlike [Restricts], it lets somebody who objects to a newsletter learn the date.
 func RefusesLogin(list []directory.Flag, purpose string) bool {
 	return slices.ContainsFunc(list, func(f directory.Flag) bool {
 		return f.Purpose != "" && (f.Purpose == purpose || f.Purpose == signin.Purpose || f.Purpose == directory.AnyPurpose)

@@ -71,10 +71,11 @@ func (s *Store) Follow(ctx context.Context, how ReadOptions, handle cloakroom.Re
 	return t, err
 }
 
-// PseudonymIn returns the pseudonym that the person of t has in a domain, if any.
+// PseudonymIn returns the pseudonym that the person of t has in a domain, if any. The person may await erasure.
 func (s *Store) PseudonymIn(ctx context.Context, how ReadOptions, t *SourcePath, domain cloakroom.Domain) (id cloakroom.Pseudonym, has bool, err error) {
-	if !t.Known || t.Domain == domain {
-		return t.ID, t.Known, nil
+	found := t.Known || t.AwaitsErasure
+	if !found || t.Domain == domain {
+		return t.ID, found, nil
 	}
 	further := s.Records.DomainHandle(t.Root, domain)
 	records, err := s.ReadSlot(ctx, how, t.Slot, further)

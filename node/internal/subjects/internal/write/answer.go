@@ -36,7 +36,6 @@ func (w *write) answer(ctx context.Context, err error) error {
 	if err == nil {
 		err = w.renewHolds(ctx)
 		w.linkNewSecondary(ctx)
-		w.recordSuccessors(ctx)
 		w.renew(ctx)
 	}
 	for i := range w.results {
@@ -177,7 +176,7 @@ func (w *write) confirmRemovals(ctx context.Context) error {
 	if w.caller.OnlySchedules() { // no ledger row, so that a backup can still undo this caller's removals
 		return w.Store.ConfirmErasure(ctx, w.at[0])
 	}
-	// The shard's time lags, and a take-back compares this time with the writes of another person.
+	// The shard's time lags, and the replacement of a source compares this time with the receipts of another person.
 	at := max(int64(w.baseTime), w.Now().UnixMilli())
 	erasure := directory.Erasure{Subject: w.drafts[0].command.Subject, At: at}
 	for _, number := range w.rules.Declared {

@@ -6,14 +6,14 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
-	"cloakroom/cluster/directory"
-	"cloakroom/node/internal/gate"
+	"cloakroom/internal/dates"
+	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
 )
 
 // A write treats a person who awaits a scheduled erasure as erased: it cannot change them, and it can take over their
-// unique values (unique_takeover.go) and their sources.
+// unique values (unique_takeover.go). Their sources stay with them until the erasure is carried out.
 
 // asErased returns the result that the shard would have given if it knew that the item's person awaits erasure.
 func (d *draft) asErased(result command.Result) command.Result {
@@ -23,59 +23,53 @@ func (d *draft) asErased(result command.Result) command.Result {
 	return result
 }
 
-// FreeSource removes all sources from the person of t, who awaits erasure. They go together because they share the
-// handles of further domains. entry is the audit entry of the call that wants the source, which must look again.
-func (wr *Writer) FreeSource(ctx context.Context, entry gate.Entry, t *store.SourcePath) error {
-	person, err := wr.Flags.ByID(ctx, t.ID)
+// followSource looks up the source of an upsert. If its person awaits erasure, it returns the refusal of the login.
+func (w *write) followSource(ctx context.Context, how store.ReadOptions) (err error) {
+	p := w.person
+	for range store.MaxRetries {
+		if p.SourcePath, err = w.Store.Follow(ctx, how, w.Store.HandleOf(w.Source)); err != nil {
+			return err
+		}
+		if err := w.Flags.CheckNotBlocked(&p.SourcePath); err != nil || !p.AwaitsErasure {
+			return err
+		}
+		if how.Level == cloakroom.Linearizable { // no shard checks a refusal, so it must not rest on a replica that lags
+			if err := w.loginRefusal(ctx); !errors.Is(err, store.ErrChanged) {
+				return err
+			}
+		}
+		how = store.Linearizable
+	}
+	return store.ErrChanged
+}
+
+// loginRefusal returns the error for a login whose person awaits erasure. It returns [store.ErrChanged] if the erasure
+// has been cancelled or carried out since the look-up.
+func (w *write) loginRefusal(ctx context.Context) error {
+	p := w.person
+	person, err := w.Flags.ByID(ctx, p.ID)
 	if err != nil {
 		return err
 	}
-	if flags.RefusesLogin(wr.Flags.Of(&person), entry.Purpose) {
+	if p.callerID, p.idStored, err = w.Store.PseudonymIn(ctx, store.Linearizable, &p.SourcePath, p.domain); err != nil {
+		return err
+	}
+	view := w.Cluster.Directory()
+	erasure := w.Store.ScheduledErasure(view, p.ID)
+	switch {
+	case erasure == nil, person.Record.Erased:
+		return store.ErrChanged
+	case flags.RefusesLogin(w.Flags.Of(&person), w.entry.Purpose):
 		return cloakroom.ErrBlocked
+	case person.Record.Held:
+		return cloakroom.ErrHeld
 	}
-	entry.Action = "source-takeover"
-	entry.Fields = nil
-	entry.Cleared = nil
-	entry.Asked = 1
-	entry.Subjects = []cloakroom.Pseudonym{t.ID}
-	defer clear(entry.Subjects)
-	if err := wr.Gate.Intent(ctx, &entry); err != nil {
-		return err
+	refusal := &api.AwaitsErasure{EraseAt: dates.FromUnix(view.EraseAt(erasure))}
+	if p.idStored {
+		refusal.ID = p.callerID
 	}
-	if person.Record.Held {
-		err = cloakroom.ErrHeld
-	} else if err = wr.Flags.RecordTakeover(ctx, &person); err == nil {
-		err = wr.Store.Release(ctx, t.ID, person.Record.Version, nil)
+	if w.caller.SeesOnlyDays(p.domain) {
+		refusal.EraseAt = refusal.EraseAt.Truncate(dates.Day)
 	}
-	if err := wr.Gate.Finish(&entry, err); !errors.Is(err, store.ErrChanged) {
-		return unwritten(err)
-	}
-	return nil
-}
-
-// recordSuccessors records who has got the source and the unique values that people awaiting erasure have lost. The
-// write succeeds even if this fails, and the next login tries again.
-func (w *write) recordSuccessors(ctx context.Context) {
-	var err error
-	if p := w.person; p != nil {
-		tied := p.Known && p.Forward != nil // a source that was tied has not created its person
-		if !tied {
-			err = w.Flags.RecordSuccessor(ctx, p.Handle, w.drafts[0].command.Subject)
-		}
-	}
-	for _, taken := range w.takenValues {
-		if w.results[taken.item].Err == nil {
-			newHolder := w.drafts[taken.item].command.Subject
-			err = errors.Join(err, w.Flags.Record(ctx, taken.from, directory.ValueHolder, newHolder))
-		}
-	}
-	if err != nil {
-		w.Logger.Warn("cannot record who has taken over a source or a value", "error", err)
-	}
-}
-
-// takenValue says that an item has taken a unique value from the subject with that record token.
-type takenValue struct {
-	item int
-	from cloakroom.RecordToken
+	return refusal
 }

@@ -48,8 +48,6 @@ type write struct {
 
 	unread map[cloakroom.ShardID]error // shards that did not answer a read before the proposal
 
-	takenValues []takenValue // from people who await erasure
-
 	numbers []*securemem.Buffer // hold the phone numbers that convertPhones has rewritten
 
 	slowKeys   []record.SlowKey

@@ -250,7 +250,7 @@ func (x *reserver) taken(v *uniqueValue) bool {
 // that the write has not resolved yet: the shard refuses that write, and it is retried.
 func (x *reserver) isOwn(v *uniqueValue, h *holder) bool {
 	own := x.w.drafts[v.item].command.Subject
-	if h.awaitsErasure { // such a holder can lose the source at any time, so the links do not count
+	if h.awaitsErasure { // a node of 0.12.0 can take the source from such a holder at any time, so the links do not count
 		return h.Token == own
 	}
 	p := x.w.person

@@ -76,9 +76,6 @@ func (x *reserver) free(ctx context.Context, values []uniqueValue) error {
 				return err
 			}
 			err = x.w.Gate.Finish(&entry, x.removeValue(ctx, id, &h))
-			if err == nil && h.awaitsErasure {
-				x.w.takenValues = append(x.w.takenValues, takenValue{v.item, h.Token})
-			}
 			if err != nil && !errors.Is(err, store.ErrChanged) && !errors.Is(err, cloakroom.ErrHeld) {
 				return err
 			}

@@ -25,10 +25,8 @@ func (w *write) findPerson(ctx context.Context) (err error) {
 	}
 	p.domain = w.drafts[0].command.Domain
 	p.now = store.PersonState{}
-	if p.SourcePath, err = w.Store.Follow(ctx, how, w.Store.HandleOf(w.Source)); err != nil {
-		return err
-	}
-	if err := w.Flags.CheckNotBlocked(&p.SourcePath); err != nil {
+	p.idStored = false
+	if err := w.followSource(ctx, how); err != nil {
 		return err
 	}
 	if p.callerID, p.idStored, err = w.Store.PseudonymIn(ctx, how, &p.SourcePath, p.domain); err != nil {
@@ -69,12 +67,6 @@ func (w *write) readPersonState(ctx context.Context, how store.ReadOptions) (err
 // both into one shard, where a single command creates them.
 func (w *write) drawPerson(ctx context.Context) (err error) {
 	p := w.person
-	// Only a retry takes the source, so that a request which this node refuses takes nothing from the old person.
-	if p.AwaitsErasure && w.retry {
-		if err := w.FreeSource(ctx, w.entry, &p.SourcePath); err != nil {
-			return err
-		}
-	}
 	p.Reference = record.Reference{}
 	if p.DeadEnd() {
 		if err := w.Store.Unforward(ctx, &p.SourcePath); err != nil {
