@@ -151,9 +151,9 @@ func TestOneApprovalCoversAllListsAndBackupsOfARevertButNoOthers(t *testing.T) {
 			t.Errorf("a part that is not named: got %v", err)
 		}
 		use(2, newer)
-		b.order.TakeBack = true
-		if err := revert(); !errors.Is(err, cloakroom.ErrApproval) || !strings.Contains(err.Error(), "--take-back") {
-			t.Errorf("got %v, want a request that names --take-back", err)
+		b.order.Overwrite = true
+		if err := revert(); !errors.Is(err, cloakroom.ErrApproval) || !strings.Contains(err.Error(), "Overwrite") {
+			t.Errorf("got %v, want a request that names the overwriting", err)
 		}
 	})
 }

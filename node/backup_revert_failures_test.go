@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/sysapi"
 )
 
 // scheduleAsDamage logs 12 people in, and lets the script overwrite their names and schedule their erasure.
@@ -78,50 +77,4 @@ func TestAnErasureRequestedDuringAFailingRevertStaysScheduled(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestARevertReportsAPersonAsFailedIfAHoldBlocksTheTakeBack(t *testing.T) {
-	if testing.Short() {
-		t.Skip("three nodes on disk take long")
-	}
-	bubble(t, func(t *testing.T) {
-		b := startRevertCluster(t, 3)
-		people := b.scheduleAsDamage()
-		var holds sync.WaitGroup
-		for i := range people {
-			second := b.logIn(201, fmt.Sprint("p", i))
-			holds.Go(func() {
-				b.awaitCancellation(len(people))
-				b.setFlags(second, `{"hold":true}`)
-			})
-		}
-		b.order.TakeBack = true
-		done, err := b.revert(b.backup.data)
-		b.must(err)
-		holds.Wait()
-		refused := slices.DeleteFunc(done.People, func(p sysapi.RevertedPerson) bool { return p.TakenBack })
-		if len(refused) == 0 || slices.ContainsFunc(refused, func(p sysapi.RevertedPerson) bool { return p.Skipped[sysapi.SkipFailed] == nil }) {
-			t.Errorf("got %+v, want some people, all of whom have failed", refused)
-		}
-	})
-}
-
-func TestARevertListsTheEditsOfASuccessorThatItDoesNotCopyBack(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := startRevertCluster(t, 1)
-		people := b.scheduleAsDamage()
-		b.edit(b.logIn(201, "p0"), withName("Ada King"))
-		b.edit(b.logIn(201, "p1"), withEmail("moves@example.org"))
-		b.logIn(201, "p2")
-		b.order.TakeBack = true
-		for _, b.order.DryRun = range []bool{true, false, false, true} {
-			done, err := b.revert(b.backup.data)
-			b.must(err)
-			for _, p := range done.People {
-				if got, want := strings.Join(p.Skipped["not-copied"], " "), map[string]string{people[0].ID: "display_name"}[p.ID]; got != want {
-					t.Errorf("dry run %v: got the fields %q, want %q", b.order.DryRun, got, want)
-				}
-			}
-		}
-	})
 }

@@ -3,9 +3,6 @@ package node_test
 import (
 	"strings"
 	"testing"
-	"time"
-
-	"cloakroom/internal/sysapi"
 )
 
 func (b *revertCluster) eraseFields(d deposited, fields string) {
@@ -13,42 +10,6 @@ func (b *revertCluster) eraseFields(d deposited, fields string) {
 	b.tick()
 	b.callSubject("DELETE", d, "/fields?fields="+fields, "").want(b.t, 200, "")
 	b.tick()
-}
-
-func TestARevertPassesOverAPersonWhoseAddressWasTakenBySomebodyErased(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := startRevertCluster(t, 1)
-		erased, chain, earlier, again := b.person("e"), b.person("c"), b.person("o"), b.person("a")
-		b.scheduleErasure(earlier)
-		b.callSubject("DELETE", b.person("o"), "", "").want(t, 200, "")
-		b.cancelErasure(earlier)
-		b.scheduleErasure(again)
-		taker := b.person("a")
-		b.cancelErasure(again)
-		b.patch(again, withEmail("a2@example.org"))
-		b.save()
-		b.damage("delayed", func() {
-			for _, d := range only(erased, chain, earlier, again) {
-				b.scheduleErasure(d, asDelayed...)
-			}
-		})
-		b.scheduleErasure(b.person("c"))
-		b.patch(taker, withEmail("a2@example.org"))
-		for _, d := range only(b.person("e"), b.person("c"), taker) {
-			b.callSubject("DELETE", d, "", "").want(t, 200, "")
-		}
-		want := map[deposited]string{erased: "second-erased", chain: "second-erased", again: "second-erased", earlier: "value-taken cancelled"}
-		b.wantResults(want)
-
-		for range 2 {
-			if got := b.callErasure("POST", "/cancel", "", erased); !got.SecondErased {
-				t.Errorf("the cancellation does not warn: %+v", got)
-			}
-		}
-		want[erased] = "email"
-		want[earlier] = "value-taken"
-		b.wantResults(want)
-	})
 }
 
 func TestACancellationTellsOfAnErasedTakerOnlyInTheGrantsDomains(t *testing.T) {
@@ -95,35 +56,6 @@ func TestTakeBackReturnsNoValueFromBeforeAReceipt(t *testing.T) {
 			}
 			b.wantValues(map[deposited]string{plain: "<nil> plain", later: "Later new", own: "Ada <nil>", chain: "<nil> chain"})
 		}
-	})
-}
-
-func TestARevertThatTakesALoginBackReturnsNoValueFromBeforeAReceipt(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := startRevertCluster(t, 1)
-		direct, twice := b.logIn(201, "d"), b.logIn(201, "t")
-		b.save()
-		hide := func(d deposited, who string) {
-			b.order = sysapi.RevertOrder{}
-			b.damage("delayed", func() { b.scheduleErasure(d, asDelayed...) })
-			<-time.After(time.Second)
-			b.eraseFields(b.logIn(201, who), "display_name,email")
-		}
-		hide(direct, "d")
-		b.order.TakeBack = true
-		b.wantResults(map[deposited]string{direct: "erased value-taken cancelled"})
-
-		t.Log("without the login, a revert restores the address, as the remedy for value-taken needs")
-		hide(twice, "t")
-		b.wantResults(map[deposited]string{twice: "email links-lost cancelled"})
-		b.order.TakeBack = true
-		b.wantResults(map[deposited]string{twice: "erased"})
-
-		t.Log("the ledger keeps a later revert from filling the fields")
-		b.order.People[0].Fields = []string{"display_name", "email"}
-		b.order.Overwrite = true
-		b.wantResults(map[deposited]string{twice: "erased"})
-		b.wantValues(map[deposited]string{direct: "<nil> <nil>", twice: "<nil> <nil>"})
 	})
 }
 

@@ -28,7 +28,6 @@ type RevertOrder struct {
 	DryRun     bool `json:"dry_run,omitempty"`
 	Overwrite  bool `json:"overwrite,omitempty"`   // also revert fields that others have written since the backup
 	AcceptGaps bool `json:"accept_gaps,omitempty"` // go on although the audit logs may lack such writes
-	TakeBack   bool `json:"take_back,omitempty"`   // take logins back from the people whom they have created since
 }
 
 // RevertBackup names a backup that one part of a list needs.
@@ -77,11 +76,8 @@ type Reverted struct {
 // RevertedPerson is the result for one [Damage].
 type RevertedPerson struct {
 	ID        string   `json:"id"`
-	Fields    []string `json:"fields,omitempty"`     // the fields that were reverted
-	Cancelled bool     `json:"cancelled,omitempty"`  // a scheduled erasure was cancelled
-	TakenBack bool     `json:"taken_back,omitempty"` // a login leads to the person again
-	// TakenFrom has the people who have given the login back and await erasure, in the domain of ID. A dry run leaves it empty.
-	TakenFrom []string `json:"taken_from,omitempty"`
+	Fields    []string `json:"fields,omitempty"`    // the fields that were reverted
+	Cancelled bool     `json:"cancelled,omitempty"` // a scheduled erasure was cancelled
 	// Skipped has each reason for which something was not undone, with its fields if it concerns only some.
 	Skipped map[string][]string `json:"skipped,omitempty"`
 }
@@ -98,9 +94,8 @@ const (
 	SkipFailed        = "failed"
 	SkipHeld          = "held"
 	SkipLinksLost     = "links-lost"
-	SkipNotCopied     = "not-copied"
+	SkipMarked        = "marked"
 	SkipNotInBackup   = "not-in-backup"
 	SkipProvisional   = "provisional"
-	SkipSecondErased  = "second-erased"
 	SkipValueTaken    = "value-taken"
 )

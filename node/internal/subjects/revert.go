@@ -11,5 +11,5 @@ import (
 
 // Revert serves [sysapi.BackupsRevert] for the authorized caller that entry names.
 func (s *Service) Revert(ctx context.Context, entry audit.Entry, body io.Reader) (sysapi.Reverted, error) {
-	return revert.Reverter{Mover: s.mover(), Cancel: s.cancelUnmarked}.Revert(ctx, entry, body)
+	return revert.Reverter{Writer: s.writer, Cancel: s.cancelUnmarked}.Revert(ctx, entry, body)
 }

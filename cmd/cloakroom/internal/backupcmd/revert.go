@@ -48,11 +48,11 @@ operate. A second person must approve the revert, except for a dry run or in a
 single-person cluster.
 
   cloakroom audit query --principal app --changes --from 20m --to 5m > damage.csv
-  cloakroom backup revert /var/backups/cloakroom --list damage.csv --take-back --dry-run
+  cloakroom backup revert /var/backups/cloakroom --list damage.csv --dry-run
 
-Somebody who logs in while their erasure is scheduled is stored as a second person.
---take-back gives the login and the unique values back to the first person, schedules
-the erasure of the second, and prints both pseudonyms.
+If somebody has signed up with a unique value of a person who awaits erasure, that person
+is marked. Revert lists them, and leaves them as they are. Only 'erase --cancel' brings
+them back.
 
 Revert skips fields that other writes have changed since the backup, and anything that
 was erased with a receipt. It prints what it skipped and why, in the format that --list
@@ -78,8 +78,6 @@ If the list has only pseudonyms, give the period of the changes to undo with --f
 	c.Flags().BoolVar(&r.order.DryRun, "dry-run", false, "say what would happen, and change nothing")
 	c.Flags().BoolVar(&r.order.Overwrite, "overwrite", false,
 		"also revert fields that other writes have changed since the backup")
-	c.Flags().BoolVar(&r.order.TakeBack, "take-back", false,
-		"take logins back from the second people whom they have created")
 	c.Flags().BoolVar(&r.order.AcceptGaps, "accept-gaps", false,
 		"go on although gaps in the audit logs may hide other writes")
 	c.Flags().StringVar(&r.from, "from", "", "for plain pseudonyms: `time` at which the damage began")

@@ -28,13 +28,11 @@ var skipReasons = map[string]string{
 	sysapi.SkipFailed:        "they changed during the revert, or a shard refused the write",
 	sysapi.SkipHeld:          "a legal hold forbids any change",
 	sysapi.SkipLinksLost:     "they are back, but a login or another pseudonym no longer leads to them",
-	sysapi.SkipNotCopied: "the second person has another value in these fields, " +
-		"which is not copied and will be erased",
+	sysapi.SkipMarked: "somebody has taken their unique value or login, so their erasure stays scheduled. " +
+		"If they want this account back, run 'cloakroom erase --cancel ID', and revert again",
 	sysapi.SkipNotInBackup: "no usable backup from before their first change has them, so they keep their values",
 	sysapi.SkipProvisional: "they are provisional, or were so in the backup",
-	sysapi.SkipSecondErased: "a second person has taken their login or unique value, and was erased or has asked for it, " +
-		"so their erasure stays scheduled. If that was a mistake or another customer, run 'cloakroom erase --cancel'",
-	sysapi.SkipValueTaken: "another person has their unique value, or took it while they awaited erasure",
+	sysapi.SkipValueTaken:  "another person has their unique value, or took it while they awaited erasure",
 }
 
 func (r *reverter) printBackups(files []backupstore.File) {
@@ -48,15 +46,12 @@ func (r *reverter) printBackups(files []backupstore.File) {
 	fmt.Fprintf(r.env.Err, " The first listed change is of %s.\n", r.firstChange().UTC().Format(time.RFC3339))
 }
 
-// rows returns a row for each reason and each second person, which another revert can read, and counts the reasons.
+// rows returns a row for each reason, which another revert can read, and counts the reasons.
 func (r *reverter) rows() (rows []byte, skipped map[string]int) {
 	skipped = map[string]int{}
 	written := map[string]bool{}
-	add := func(d client.Damage, reason, second string) {
+	add := func(d client.Damage, reason string) {
 		row := changelist.Format(d) + "," + reason
-		if r.order.TakeBack {
-			row += "," + cli.Printable(second)
-		}
 		if !written[row] { // a list that an earlier run has printed repeats its people
 			rows = append(rows, row+"\n"...)
 			written[row] = true
@@ -69,14 +64,8 @@ func (r *reverter) rows() (rows []byte, skipped map[string]int) {
 			if !concernsWholeRow {
 				d.Fields = p.Skipped[reason]
 			}
-			add(d, reason, "")
+			add(d, reason)
 			skipped[reason]++
-		}
-		if p.TakenBack && len(p.TakenFrom) == 0 {
-			add(r.people[i], "taken-back", "")
-		}
-		for _, second := range p.TakenFrom {
-			add(r.people[i], "taken-back", second)
 		}
 	}
 	return rows, skipped
@@ -85,14 +74,10 @@ func (r *reverter) rows() (rows []byte, skipped map[string]int) {
 // print writes the rows to standard output, and the totals to standard error.
 func (r *reverter) print() (err error) {
 	rows, skipped := r.rows()
-	header := changelist.Header + ",reason"
-	if r.order.TakeBack {
-		header += ",second"
-	}
 	if r.env.JSON {
 		err = cli.PrintJSON(r.env.Out, r.done)
 	} else if len(rows) > 0 {
-		_, err = fmt.Fprintf(r.env.Out, "%s\n%s", header, rows)
+		_, err = fmt.Fprintf(r.env.Out, "%s,reason\n%s", changelist.Header, rows)
 	}
 	for _, gap := range r.done.Gaps {
 		fmt.Fprintf(r.env.Err, "warning: other writes may be unknown: %s: %s\n",
@@ -106,12 +91,8 @@ func (r *reverter) print() (err error) {
 	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
 		fmt.Fprintf(r.env.Err, "%7d %s: %s\n", skipped[reason], reason, skipReasons[reason])
 	}
-	if skipped[sysapi.SkipLinksLost] > 0 && r.order.TakeBack {
-		fmt.Fprintln(r.env.Err, "`cloakroom erase --cancel --take-back ID` says why a login cannot be taken back.")
-	} else if skipped[sysapi.SkipLinksLost] > 0 {
-		fmt.Fprintln(r.env.Err, "To give logins back, run the command again with --take-back.")
-	}
 	if r.order.DryRun {
+		fmt.Fprintln(r.env.Err, "Only the revert itself checks whether somebody else has a unique value or a login now.")
 		fmt.Fprintf(r.env.Err, "This was a dry run: nothing was changed. The hash of the list is %s.\n", r.done.List)
 	}
 	if skipped[sysapi.SkipFailed] > 0 {
@@ -121,7 +102,7 @@ func (r *reverter) print() (err error) {
 }
 
 func (r *reverter) printTotals() {
-	var reverted, cancelled, takenBack, unchanged int
+	var reverted, cancelled, unchanged int
 	for _, p := range r.done.People {
 		if len(p.Fields) > 0 {
 			reverted++
@@ -129,16 +110,10 @@ func (r *reverter) printTotals() {
 		if p.Cancelled {
 			cancelled++
 		}
-		if p.TakenBack {
-			takenBack++
-		}
-		if len(p.Fields) == 0 && len(p.Skipped) == 0 && !p.Cancelled && !p.TakenBack {
+		if len(p.Fields) == 0 && len(p.Skipped) == 0 && !p.Cancelled {
 			unchanged++
 		}
 	}
 	fmt.Fprintf(r.env.Err, "%7d listed\n%7d reverted\n%7d erasures cancelled\n", len(r.people), reverted, cancelled)
-	if r.order.TakeBack {
-		fmt.Fprintf(r.env.Err, "%7d logins taken back\n", takenBack)
-	}
 	fmt.Fprintf(r.env.Err, "%7d need nothing\n", unchanged)
 }

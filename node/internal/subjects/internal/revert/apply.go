@@ -31,18 +31,18 @@ type records struct {
 	links    []command.Link                   // from the backup, for a person who was wiped
 	expiries map[cloakroom.RecordToken]uint32 // of the current values that have not expired
 	expired  bool
-	older    policy.Fields // those that come from an earlier backup than the subject
+	older    policy.Fields           // those that come from an earlier backup than the subject
+	vacate   []cloakroom.RecordToken // the unique fields that are cleared before any is written
 	command  command.Command
+
+	losesValue bool // the revert gives their unique value to another person, which marks them
 }
 
 func (a *applier) apply(ctx context.Context) error {
 	for _, p := range a.people {
 		p.skip(sysapi.SkipErased, p.ledger.has)
 	}
-	if err := runSteps(ctx, a.releaseValues, a.writeValues, a.cancelErasures); err != nil {
-		return err
-	}
-	return a.takeBack(ctx)
+	return runSteps(ctx, a.excludeTaken, a.prepareAll, a.releaseValues, a.writeValues, a.cancelErasures)
 }
 
 // releaseValues removes the unique values in a.release from their holders. If that fails for a value, writing it fails later.
@@ -66,7 +66,8 @@ func (a *applier) releaseValues(ctx context.Context) error {
 	return nil
 }
 
-func (a *applier) writeValues(ctx context.Context) error {
+// prepareAll runs before releaseValues, which changes the versions that it expects.
+func (a *applier) prepareAll(ctx context.Context) error {
 	for _, p := range a.people {
 		// Expired unique values are cleared first. Otherwise reserving them would change the version that the write expects.
 		for _, v := range p.values {
@@ -80,6 +81,10 @@ func (a *applier) writeValues(ctx context.Context) error {
 			return err
 		}
 	}
+	return nil
+}
+
+func (a *applier) writeValues(ctx context.Context) error {
 	rewrapper := a.Records.Rewrapper()
 	for people := range batches(a.people, (*person).changes) {
 		for _, p := range people {

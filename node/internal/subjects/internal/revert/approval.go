@@ -56,9 +56,6 @@ func describeOrder(order *sysapi.RevertOrder, only sysapi.RevertBackup) string {
 	if order.AcceptGaps {
 		what += "\nAccept gaps in the audit logs, which may hide what others have written since."
 	}
-	if order.TakeBack {
-		what += "\nWith --take-back: take their logins from the people whom those have created since, and schedule the erasure of these people."
-	}
 	for _, b := range order.Backups[:min(len(order.Backups), maxShownPairs)] {
 		what += fmt.Sprintf("\nPart %.12s with the backup %s of %s", b.Part, b.Hash, b.Completed.UTC().Format(time.RFC3339))
 	}
@@ -121,22 +118,19 @@ func (g *gatherer) requireApproval(ctx context.Context) error {
 // end is the end of a period that is asked for now.
 func (g *gatherer) describeReach(end time.Time) string {
 	first := slices.MinFunc(g.order.People, func(a, b sysapi.Damage) int { return a.First.Compare(b.First) }).First
-	var reverted, cancelled, takenBack int
+	var reverted, cancelled int
 	for _, p := range g.people {
 		if p.changes() {
 			reverted++
 		}
-		if p.cancel && !p.replaced {
+		if p.cancel {
 			cancelled++
-		}
-		if p.takesBack {
-			takenBack++
 		}
 	}
 	text := fmt.Sprintf("It undoes changes by %s from %s to %s.\n", g.describePrincipals(),
 		earlier(first, end).UTC().Format(time.RFC3339), earlier(g.lastListed(), end).UTC().Format(time.RFC3339))
-	text += fmt.Sprintf("Dry run at this request: %d listed, %d reverted, %d erasures cancelled, %d logins taken back. The revert itself can differ.\n",
-		len(g.people), reverted, cancelled, takenBack)
+	text += fmt.Sprintf("Dry run at this request: %d listed, %d reverted, %d erasures cancelled. The revert itself can differ.\n",
+		len(g.people), reverted, cancelled)
 	if parts := countParts(&g.order); parts > 1 {
 		return text + fmt.Sprintf("These two lines cover only the part %.12s, one of %d. The other parts can undo changes by any principal until %s.",
 			sysapi.DamageHash(g.order.People), parts, end.UTC().Format(time.RFC3339))

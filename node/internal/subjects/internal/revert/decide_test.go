@@ -52,10 +52,6 @@ func scheduledAt(hour int) change {
 
 func overwrite(_ *person, o *sysapi.RevertOrder) { o.Overwrite = true }
 
-func takeBack(p *person, o *sysapi.RevertOrder) {
-	o.TakeBack, p.logins = true, logins{lost: true, canReturn: true}
-}
-
 // damagedPerson has an address in a backup of 4 o'clock, which a script has overwritten at 6.
 func damagedPerson(order *sysapi.RevertOrder, changes ...change) *person {
 	stored := command.SubjectRecord{Version: cloakroom.Version{1}}
@@ -70,7 +66,7 @@ func damagedPerson(order *sysapi.RevertOrder, changes ...change) *person {
 }
 
 func describe(d decision) string {
-	steps := map[string]bool{"cancel": d.cancel, "take-back": d.takesBack, "replaced": d.replaced, "vacate": len(d.vacate) > 0}
+	steps := map[string]bool{"cancel": d.cancel}
 	for _, v := range d.values {
 		steps["write"], steps["clear"] = v.Encrypted != nil, v.Encrypted == nil
 	}
@@ -90,7 +86,8 @@ func TestDecideUndoesOnlyTheDamageAndReportsWhatItSkips(t *testing.T) {
 		inLedger  = with(func(p *person) { p.ledger.fields.Add(1) })
 		onlyID    = with(func(p *person) { p.rows[0].Fields = nil })
 		lifted    = with(func(p *person) { p.erasure = nil })
-		gets      = with(func(p *person) { p.gets = []*access.Field{email} })
+		marked    = with(func(p *person) { p.head.SignUp = command.ValueTaken })
+		wiped     = with(func(p *person) { p.head = command.SubjectRecord{} })
 	)
 	for _, c := range []struct {
 		name, want string
@@ -121,39 +118,26 @@ func TestDecideUndoesOnlyTheDamageAndReportsWhatItSkips(t *testing.T) {
 
 		{"scheduled by the damage", "cancel write", []change{scheduled}},
 		{"scheduled before", "erasure-stands write", []change{scheduledAt(2)}},
-		{"requested since", "erasure-stands write", []change{scheduled, takeBack, wrote(requested, 7, 6)}},
+		{"requested since", "erasure-stands write", []change{scheduled, wrote(requested, 7, 6)}},
 		{"requested after the revert, in a gap", "erasure-stands write", []change{scheduledAt(9), func(_ *person, o *sysapi.RevertOrder) { o.AcceptGaps = true }}},
 		{"a withdrawn request", "cancel write", []change{scheduled, wrote(requested, 4, 6), wrote(cancelled, 5)}},
 		{"cancelled already", "write", []change{scheduled, lifted}},
 		{"an interrupted cancellation", "cancel write", []change{scheduled, lifted, unfinished(cancelErase)}},
 		{"of a real request", "erasure-lost write", []change{scheduled, lifted, unfinished(cancelErase), wrote(requested, 7, 6)}},
 
-		{"a lost login", "cancel take-back write", []change{scheduled, takeBack}},
-		{"with a newer address", "cancel clear take-back", []change{scheduled, takeBack, gets, wrote("email", 5, 6)}},
-		{"whose successor has left", "second-erased", []change{scheduled, takeBack, with(func(p *person) { p.successorLeft = true })}},
-		{"a successor", "cancel replaced", []change{scheduled, with(func(p *person) { p.givesBack = true })}},
-		{"of an earlier run", "replaced", []change{scheduled, with(func(p *person) { p.erasure.First[0] = 1 })}},
+		{"a lost address", "marked", []change{scheduled, marked, overwrite}},
+		{"a lost login", "marked", []change{scheduled, with(func(p *person) { p.head.SignUp = command.SourcesTaken })}},
+		{"marked, and really leaving", "erasure-stands marked", []change{scheduledAt(2), marked}},
+		{"marked, and brought back by staff", "write", []change{scheduled, marked, lifted}},
+		{"marked only in the backup", "cancel write", []change{scheduled, with(func(p *person) { p.old.SignUp = command.ValueTaken })}},
+		{"and wiped", "marked", []change{scheduled, wiped, with(func(p *person) { p.old.SignUp = command.ValueTaken })}},
+		{"wiped after the mark", "marked", []change{scheduled, wiped, with(func(p *person) { p.erasure.Taken = true })}},
+		{"wiped without a mark", "cancel write", []change{scheduled, wiped}},
 	} {
 		var order sysapi.RevertOrder
 		p := damagedPerson(&order, c.changes...)
-		if got := describe(decide(&p.facts, p.relations, &order)); got != c.want {
+		if got := describe(decide(&p.facts, &order)); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
-		}
-	}
-}
-
-func TestDecideAllTakesBackFromASuccessorUnlessTheyRequestedErasure(t *testing.T) {
-	for want, ofSecond := range map[string]change{
-		"cancel take-back write; cancel replaced vacate": wrote("email", 5, 6),
-		"cancel clear take-back; cancel replaced":        wrote("email", 7, 6),
-		"second-erased; erasure-stands write":            wrote("+", 7, 6),
-	} {
-		var order sysapi.RevertOrder
-		first, second := damagedPerson(&order, scheduledAt(6), takeBack), damagedPerson(&order, scheduledAt(6), ofSecond)
-		first.logins.successors = []successor{{left: true, listed: second, unique: []store.Value{{Field: email}}}}
-		decideAll([]*person{second, first}, &order)
-		if got := describe(first.decision) + "; " + describe(second.decision); got != want {
-			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

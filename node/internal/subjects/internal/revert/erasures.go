@@ -12,7 +12,6 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/internal/subjects/internal/store"
-	"cloakroom/node/internal/subjects/internal/takeback"
 )
 
 // cancelErasures runs after the values are written, so that nobody reappears with damaged values.
@@ -36,9 +35,12 @@ func (a *applier) cancelErasures(ctx context.Context) error {
 		return a.auditFailure(cancelErase, people, cancelErr)
 	}
 	for i, p := range people {
-		if errors.Is(done[i].Err, cloakroom.ErrErased) {
+		switch {
+		case errors.Is(done[i].Err, cloakroom.ErrErased):
 			p.keepErasure(sysapi.SkipErased)
-		} else if done[i].Err != nil {
+		case errors.Is(done[i].Err, store.ErrMarked): // since the decision
+			p.keepErasure(sysapi.SkipMarked)
+		case done[i].Err != nil:
 			p.keepErasure(sysapi.SkipFailed)
 			a.Logger.Warn("a revert could not cancel an erasure", "error", done[i].Err)
 		}
@@ -47,7 +49,7 @@ func (a *applier) cancelErasures(ctx context.Context) error {
 }
 
 func (d *decision) keepErasure(reason string) {
-	d.cancel, d.takesBack = false, false
+	d.cancel = false
 	d.note(reason)
 }
 
@@ -98,25 +100,4 @@ func (a *applier) placeAgain(ctx context.Context, p *person, lifted []directory.
 // mayPass reports whether an error is about the cluster's state, and not about one person.
 func mayPass(err error) bool {
 	return err != nil && (problem.Temporary(err) || errors.Is(err, cloakroom.ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled))
-}
-
-// takeBack moves the sources of one person after the other, each with its own timeout.
-func (a *applier) takeBack(ctx context.Context) error {
-	for _, p := range a.people {
-		if !p.takesBack {
-			continue
-		}
-		err := runSteps(ctx, func(ctx context.Context) error { return a.Run(ctx, a.entry, p.id, directory.DefaultEraseDelay) })
-		switch p.takesBack = err == nil; {
-		case err == nil, errors.Is(err, takeback.ErrExpired): // the row says why the person was not restored
-		case errors.Is(err, takeback.ErrLeft):
-			p.note(sysapi.SkipSecondErased)
-		case mayPass(err):
-			return err // the next person would wait as long
-		default:
-			p.note(sysapi.SkipFailed)
-			a.Logger.Warn("a revert could not take a login back", "error", err)
-		}
-	}
-	return nil
 }

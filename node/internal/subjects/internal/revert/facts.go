@@ -10,7 +10,6 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
 )
 
@@ -29,9 +28,6 @@ type facts struct {
 	ledger    erasures
 	history   history
 	erasure   *directory.Flag // the scheduled erasure, or nil
-	logins    logins
-
-	takerErased bool // somebody has taken a unique value during that erasure, and is erased
 }
 
 // field is a value in a backup. Encrypted is nil if the field was empty.
@@ -40,8 +36,6 @@ type field struct {
 	saved   time.Time // when the backup began; zero if there is no usable one
 	equal   bool      // the person has this value now
 	expired bool
-
-	erasedElsewhere bool // the field was erased on a successor after the backup
 }
 
 // erasures is what the erasure ledger lists of a person, and the backups lack.
@@ -54,21 +48,6 @@ func (e erasures) has(v store.Value) bool {
 	return e.person || v.Encrypted != nil && e.fields.Has(v.Field.Number)
 }
 
-// logins describes the sources that a person has lost while they awaited erasure.
-type logins struct {
-	lost, canReturn bool
-	successors      []successor
-	outdated        policy.Fields // the fields that taking the sources back erases
-}
-
-// successor is somebody whom a lost source has created.
-type successor struct {
-	flags.Person
-	left   bool          // erased, or awaiting an erasure that no take-back has scheduled
-	listed *person       // nil if the list does not name them
-	unique []store.Value // read only for a take-back
-}
-
 // first and last return the times of the listed changes.
 func (f *facts) first() time.Time {
 	return slices.MinFunc(f.rows, func(a, b sysapi.Damage) int { return a.First.Compare(b.First) }).First
@@ -79,6 +58,15 @@ func (f *facts) last() time.Time {
 }
 
 func (f *facts) erased() bool { return f.head.Erased || f.old.Erased }
+
+// marked reports whether the person has lost a unique value or a source to somebody else. The backup stands in for a record
+// that is wiped or lost.
+func (f *facts) marked() bool {
+	if f.head.IsZero() {
+		return store.Marked(&f.old, f.erasure)
+	}
+	return store.Marked(&f.head, f.erasure)
+}
 
 func (f *facts) inBackup() bool {
 	return !f.old.IsZero() && !f.old.Secondary && (f.head.IsZero() || f.head.Domain == f.old.Domain)
@@ -121,11 +109,6 @@ func (f *facts) lastDamage(name string) time.Time {
 		return f.last()
 	}
 	return f.first()
-}
-
-// isDamaged reports whether the damage has written a field last.
-func (f *facts) isDamaged(name string) bool {
-	return f.namesField(name) && !f.history.field(name).began.After(f.lastDamage(name))
 }
 
 // byToken finds the people by the subject token of any of their pseudonyms.

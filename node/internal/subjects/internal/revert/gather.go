@@ -3,22 +3,19 @@ package revert
 import (
 	"cmp"
 	"context"
-	"errors"
+	"crypto/subtle"
 	"io"
 	"slices"
 	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
-	"cloakroom/cluster/directory"
 	"cloakroom/internal/backup"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/internal/subjects/internal/access"
-	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
-	"cloakroom/node/internal/subjects/internal/takeback"
+	"cloakroom/securemem"
 )
 
 // gatherer reads the facts. It changes nothing in the cluster.
@@ -68,14 +65,15 @@ func (g *gatherer) find(ctx context.Context) error {
 		}
 		p := byID[f.ID]
 		if p == nil {
-			p = &person{id: f.ID, listed: id, domains: map[int]cloakroom.Domain{}, facts: facts{head: f.Record}}
+			p = &person{id: f.ID, listed: id, facts: facts{head: f.Record}}
 			p.Position = store.Position{Shard: g.rules.View.ShardOf(g.Records.Slot(f.ID))}
 			if p.Token, err = g.Records.Token(cloakroom.SubjectField, f.ID); err != nil {
 				return err
 			}
 			byID[f.ID], g.people = p, append(g.people, p)
 		}
-		p.rows, p.domains[row] = append(p.rows, d), f.Domain
+		p.rows = append(p.rows, d)
+		p.rowNumbers = append(p.rowNumbers, row)
 	}
 	slices.SortStableFunc(g.people, func(a, b *person) int { return cmp.Compare(a.Shard, b.Shard) })
 	return nil
@@ -144,10 +142,27 @@ func (g *gatherer) compareField(ctx context.Context, p *person, current store.Va
 	}
 	v.equal = v.Encrypted == nil && !lives
 	if v.Encrypted != nil && current.Encrypted != nil && header.Expiry == v.Header.Expiry {
-		v.equal, err = g.SameValue(ctx, &v.Value, &current)
+		v.equal, err = g.sameValue(ctx, &v.Value, &current)
 	}
 	p.fields = append(p.fields, v)
 	return err
+}
+
+// sameValue compares two values of one field. Sealed and slow values are equal only if one is a copy of the other.
+func (g *gatherer) sameValue(ctx context.Context, a, b *store.Value) (same bool, err error) {
+	scratch, err := g.Searcher.Memory.Pool().Get(ctx, len(a.Encrypted)+len(b.Encrypted))
+	if err != nil {
+		return false, err
+	}
+	defer scratch.Release()
+	securemem.Do(func() {
+		var first, second []byte
+		if first, _, err = g.Records.Open(scratch.Bytes()[:0], a.Token, a.Field.Number, a.Encrypted); err == nil {
+			second, _, err = g.Records.Open(scratch.Bytes()[len(a.Encrypted):][:0], b.Token, b.Field.Number, b.Encrypted)
+		}
+		same = subtle.ConstantTimeCompare(first, second) == 1
+	})
+	return same, err
 }
 
 // readHistory must run after compare. A write is in the audit log before it is proposed, so it either shows here or
@@ -189,96 +204,10 @@ func (g *gatherer) readLedger(ctx context.Context) error {
 	return nil
 }
 
-// readFlags finds the scheduled erasures, and consults the other records of each customer. It must run after readLedger, which
-// waits for the ledger.
-func (g *gatherer) readFlags(ctx context.Context) error {
-	listed := byToken(g.people)
+// readFlags finds the scheduled erasures. It must run after readLedger, which waits for the ledger.
+func (g *gatherer) readFlags(context.Context) error {
 	for _, p := range g.people {
 		p.erasure = g.Store.ScheduledErasure(g.rules.View, p.id)
-		slot := g.Records.Slot(p.id)
-		lostSource := g.rules.View.Flags.Has(slot, p.Token, directory.TakenSource)
-		lostValue := p.erasure != nil && g.rules.View.Flags.Has(slot, p.Token, directory.ValueHolder)
-		if p.listsLoss() && (lostSource || lostValue) {
-			if err := g.consult(ctx, p, listed); err != nil {
-				return err
-			}
-		}
 	}
 	return nil
-}
-
-// consult adds to p's facts what has become of the people who have taken p's sources and unique values.
-func (g *gatherer) consult(ctx context.Context, p *person, listed map[cloakroom.RecordToken]*person) error {
-	plan, err := g.Plan(ctx, p.id)
-	if err != nil {
-		return err
-	}
-	others := takeback.Others{Successors: plan.Successors}
-	if p.erasure != nil {
-		if others.Takers, err = g.Flags.Takers(ctx, &plan.Person, func(*flags.Person) bool { return true }); err != nil {
-			return err
-		}
-	}
-	found := g.Consult(&plan.Person, others)
-	p.takerErased = found.TakerErased
-	p.logins.lost = len(plan.Sources) > 0
-	p.logins.canReturn = p.logins.lost && (plan.Refusal == nil || errors.Is(plan.Refusal, takeback.ErrExpired)) // the revert restores them first
-	moves := g.order.TakeBack && p.logins.canReturn
-	for _, other := range plan.Successors {
-		s := successor{Person: other, left: slices.Contains(found.Left, other.Token), listed: listed[other.Token]}
-		if moves && !other.Record.Erased {
-			if s.unique, err = g.uniqueValues(ctx, &found, &other); err != nil {
-				return err
-			}
-		}
-		p.logins.successors = append(p.logins.successors, s)
-	}
-	if !moves {
-		return nil
-	}
-	return g.findOutdated(ctx, &found, p, &plan.Person)
-}
-
-// uniqueValues returns the unique values that a successor can give back.
-func (g *gatherer) uniqueValues(ctx context.Context, found *takeback.Findings, s *flags.Person) (values []store.Value, _ error) {
-	for _, f := range g.rules.Unique {
-		v, outdated, err := g.readDated(ctx, found, s, f)
-		if err != nil {
-			return nil, err
-		}
-		if v.Encrypted != nil && !outdated {
-			values = append(values, v)
-		}
-	}
-	return values, nil
-}
-
-// findOutdated marks p's values, in the cluster and in the backups, that are older than an erasure of their field on a successor.
-func (g *gatherer) findOutdated(ctx context.Context, found *takeback.Findings, p *person, now *flags.Person) error {
-	for i := range p.fields {
-		v := &p.fields[i]
-		v.erasedElsewhere = v.Encrypted != nil && v.saved.Before(found.ErasedElsewhere(p.Token, v.Field.Number))
-	}
-	for _, number := range g.rules.Declared {
-		if found.ErasedElsewhere(p.Token, number).IsZero() {
-			continue
-		}
-		_, outdated, err := g.readDated(ctx, found, now, g.rules.ByNumber[number])
-		if err != nil {
-			return err
-		}
-		if outdated {
-			p.logins.outdated.Add(number)
-		}
-	}
-	return nil
-}
-
-// readDated returns a person's value, and whether it is older than an erasure of its field on another record.
-func (g *gatherer) readDated(ctx context.Context, found *takeback.Findings, p *flags.Person, f *access.Field) (v store.Value, outdated bool, err error) {
-	if _, v, err = g.ReadValue(ctx, p, f); err != nil {
-		return v, false, err
-	}
-	outdated, err = g.Outdated(ctx, found, p, &v)
-	return v, outdated, err
 }

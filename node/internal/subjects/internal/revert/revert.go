@@ -2,8 +2,11 @@
 // three phases:
 //
 //	gather  read the facts about each person from the backups, the cluster and the audit logs
-//	decide  turn the facts into a decision, and then drop the unique values that others have
-//	apply   write the values if the versions still hold, cancel the erasures, and take the sources back
+//	decide  turn the facts into a decision
+//	apply   drop the unique values that others have, write the rest if the versions still hold, and cancel the erasures
+//
+// A dry run, and a request for approval, end before apply. They must not tell who has a value now: anybody can store a
+// guess through a sign-up form, and would learn whether it was a chosen person's.
 //
 // Values are decrypted only into guarded memory. The package keeps no state between calls.
 package revert
@@ -25,7 +28,7 @@ import (
 	"cloakroom/node/audit"
 	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/store"
-	"cloakroom/node/internal/subjects/internal/takeback"
+	"cloakroom/node/internal/subjects/internal/write"
 )
 
 const (
@@ -35,8 +38,9 @@ const (
 
 // Reverter reverts people. It is safe for concurrent use.
 type Reverter struct {
-	takeback.Mover
-	// Cancel cancels scheduled erasures, and returns the result for each person. If that is nil, nothing has changed.
+	*write.Writer
+	// Cancel cancels the scheduled erasures of people who are not marked, and returns the result for each person. If that is
+	// nil, nothing has changed.
 	Cancel func(ctx context.Context, ids []cloakroom.Pseudonym) ([]store.Cancellation, error)
 }
 
@@ -52,10 +56,9 @@ type call struct {
 // person is somebody whom the list names, maybe in several rows or by several pseudonyms.
 type person struct {
 	store.Position
-	id, listed cloakroom.Pseudonym      // the first pseudonym, and one from the list
-	domains    map[int]cloakroom.Domain // of the pseudonym in each of their rows, by its number
+	id, listed cloakroom.Pseudonym // the first pseudonym, and one from the list
+	rowNumbers []int
 	facts
-	relations
 	decision
 	records
 }
@@ -77,25 +80,27 @@ func (c *call) run(ctx context.Context, body io.Reader) error {
 	if err := c.readOrder(lines); err != nil {
 		return err
 	}
-	c.AcceptGaps = c.order.AcceptGaps
 	defer collector.Run() // opening the backup and searching the audit log leave copies of keys on the heap
 	g, err := c.gather(ctx, io.MultiReader(lines, body))
 	if err != nil {
 		return err
 	}
-	decideAll(g.people, &c.order)
-	a := &applier{call: c, people: g.people, searched: g.searched}
-	if err = runSteps(ctx, a.excludeTaken); err == nil && !c.order.DryRun {
+	for _, p := range g.people {
+		p.decision = decide(&p.facts, &c.order)
+	}
+	if !c.order.DryRun {
 		defer c.Cluster.AnnounceUndo(ctx)
 		// Read the ledger again: an erasure reaches it after its shard, so one that was under way may have its row only now.
-		if err = runSteps(ctx, g.requireApproval, g.readLedger); err == nil {
-			err = a.apply(ctx)
+		if err := runSteps(ctx, g.requireApproval, g.readLedger); err != nil {
+			return err
+		}
+		a := &applier{call: c, people: g.people, searched: g.searched}
+		if err := a.apply(ctx); err != nil {
+			return err
 		}
 	}
-	if err != nil {
-		return err
-	}
-	return c.fillAnswer(ctx, g.people)
+	c.fillAnswer(g.people)
+	return nil
 }
 
 // runSteps gives each step its own timeout, and stops at the first error.
@@ -113,7 +118,7 @@ func (c *call) readOrder(body *bufio.Reader) error {
 	decoder := json.NewDecoder(bytes.NewReader(line))
 	decoder.DisallowUnknownFields()
 	if err != nil || decoder.Decode(&c.order) != nil || len(c.order.People) == 0 || len(c.order.People) > sysapi.MaxReverted {
-		return problem.Malformed("the body must begin with one line of JSON that lists 1 to 20,000 people")
+		return problem.Malformed("the body must begin with one line of JSON that lists 1 to 20,000 people, and has no unknown member")
 	}
 	if c.rules.View.AwaitsAcceptance() {
 		return cloakroom.Because(cloakroom.ErrState, "the cluster stores no value until its restore is accepted")

@@ -19,9 +19,6 @@ func (a *applier) excludeTaken(ctx context.Context) error {
 		for _, v := range p.values {
 			replaced[v.Token] = true
 		}
-		for _, token := range p.vacate {
-			replaced[token] = true
-		}
 	}
 	// Different backups may give one value to several people. The first gets it, and those who stay hidden come last.
 	claimed := map[cloakroom.RecordToken]bool{}
@@ -51,6 +48,11 @@ func (a *applier) excludeTaken(ctx context.Context) error {
 			}
 		}
 	}
+	for _, p := range a.people {
+		if p.losesValue {
+			p.skip(sysapi.SkipMarked, nil)
+		}
+	}
 	return nil
 }
 
@@ -58,10 +60,13 @@ func (a *applier) excludeTaken(ctx context.Context) error {
 // not name them. replaced says whether the revert writes that field anyway.
 func (a *applier) free(h write.Holder, listed *person, replaced bool) bool {
 	switch {
+	case listed != nil && replaced:
+		listed.vacate = append(listed.vacate, h.Field)
 	case listed == nil && h.Releases:
 		a.release = append(a.release, h)
-	case listed != nil && (replaced || h.Releases && listed.staysHidden() && !listed.replaced):
-		listed.vacate = append(listed.vacate, h.Field)
+	case h.Releases && listed.staysHidden():
+		a.release = append(a.release, h)
+		listed.losesValue = true
 	default:
 		return false
 	}
