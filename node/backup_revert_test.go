@@ -26,7 +26,12 @@ type revertCluster struct {
 }
 
 func startRevertCluster(t *testing.T, nodes int, changes ...func(*node.Config)) *revertCluster {
-	b := &revertCluster{testCluster: newCluster(t, options{nodes: nodes, shards: 2, disk: "continuous",
+	return startRevertClusterAt(t, nil, nodes, changes...)
+}
+
+// startRevertClusterAt is [startRevertCluster] at a cluster level. nil is the newest.
+func startRevertClusterAt(t *testing.T, level *int, nodes int, changes ...func(*node.Config)) *revertCluster {
+	b := &revertCluster{testCluster: newCluster(t, options{nodes: nodes, shards: 2, disk: "continuous", level: level,
 		config: func(cfg *node.Config) { *cfg = with(*cfg, append(changes, withAuditFile(t))...) }})}
 	b.must(b.node.Declare(t.Context(), nil, with(node.Config{}, withDelayed(time.Second)).Principals))
 	b.changeField("email", map[string]any{"search": "exact", "unique": true}).want(t, 200, "")

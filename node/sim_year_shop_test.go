@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,6 +19,7 @@ type shopModel struct {
 	fields        []string
 	rotations     int
 	claimsStopped int
+	changedMinds  int // customers whose erasure the shop has cancelled at their login
 }
 
 type customer struct {
@@ -77,12 +79,26 @@ func (y *year) trade() {
 		c.eraseAt = y.day + 7
 	}
 	for _, c := range y.those(func(c *customer) bool { return c.eraseAt > y.day && y.random.IntN(40) == 0 }) {
-		must[client.ErasureStatus](y.t)(y.as(allToken).CancelErasure(y.t.Context(), c.id))
-		c.eraseAt = 0
+		y.changeMind(c)
 	}
 	if y.claimsStopped > 0 && y.day > y.claimsStopped+3 {
 		y.t.Error("health has not said that the claims have stopped")
 	}
+}
+
+// changeMind cancels a customer's erasure. The shop does that for those who try to log in, and staff for the others.
+func (y *year) changeMind(c *customer) {
+	ctx := y.t.Context()
+	c.eraseAt = 0
+	if c.login.Issuer == "" {
+		must[client.ErasureStatus](y.t)(y.as(allToken).CancelErasure(ctx, c.id))
+		return
+	}
+	shop := y.as(y.appToken)
+	_, err := shop.FindOrCreate(ctx, c.login, client.Subject{Fields: textFields(c.values)})
+	y.same("a login during the delay is refused", errors.Is(err, cloakroom.ErrErased), true)
+	must[client.ErasureStatus](y.t)(shop.CancelErasure(ctx, c.id))
+	y.changedMinds++
 }
 
 func (y *year) note() string { return strings.Repeat("n", 20+y.day+y.random.IntN(y.day)) }

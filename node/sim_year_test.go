@@ -20,6 +20,7 @@ import (
 )
 
 // TestAYearOfAShop runs three nodes through 400 days, and compares them with a model each month. SEED chooses another year.
+// A [season] of customers who come back follows. It comes last, because its calls would push a month out of the audit logs.
 //
 // Each night, the wall clock and the uptime jump by a day, and Go's timers run for five seconds. So whatever compares those
 // clocks ages: expiry, erasures, certificates, tokens, budgets and audit keys. Timers see only an hour in all:
@@ -52,6 +53,8 @@ func TestAYearOfAShop(t *testing.T) {
 		if !t.Failed() {
 			y.checkGrowth(sizes[6], sizes[12])
 			y.same("some month had an audit index to check", y.indexed, true)
+			y.same("the shop has cancelled erasures", y.changedMinds > 0, true)
+			y.runSeason()
 		}
 	})
 }
@@ -78,6 +81,8 @@ type year struct {
 	restored  time.Time // of the last restore
 	starts    []int     // the days on which nodes have started, in order
 	indexed   bool      // a monthly check has found an audit index
+
+	largeAuditLogs bool
 }
 
 type yearCaller struct {
@@ -104,6 +109,9 @@ func (y *year) configure(cfg *node.Config) {
 	cfg.AuditFile, cfg.AuditMaxSize, cfg.AuditKeep = filepath.Join(cfg.Folder, "audit.log"), 64<<10, yearAuditKeep
 	if cfg.Name == "n4" {
 		cfg.AuditMaxSize, cfg.AuditKeep = 260<<10, 1 // smaller files get no index
+	}
+	if y.largeAuditLogs {
+		cfg.AuditMaxSize = 64 << 20
 	}
 }
 
@@ -251,6 +259,15 @@ func (y *year) rotateKey() {
 func (y *year) restoreAll() {
 	full := takeBackup(y.t, y.node, sysapi.BackupOrder{Audit: true})
 	y.eraseNow(y.pick())
+	y.restoreFrom(full)
+	for _, s := range must[[]client.ErasureStatus](y.t)(y.as(allToken).PendingErasures(y.t.Context())) {
+		y.those(func(c *customer) bool { return c.id == s.ID })[0].eraseAt = y.day + 7 // a restore starts the delay again
+	}
+	y.checkHealth()
+}
+
+// restoreFrom backs up the directory, and replaces the cluster with one from that and a full backup.
+func (y *year) restoreFrom(full saved) {
 	later := takeBackup(y.t, y.node, sysapi.BackupOrder{DirectoryOnly: true})
 	for _, h := range y.list() {
 		y.kill(h.cfg.Name)
@@ -260,10 +277,6 @@ func (y *year) restoreAll() {
 	y.giveShares(y.startSealed()).waitReady()
 	y.accept()
 	y.restored = y.wall.now()
-	for _, s := range must[[]client.ErasureStatus](y.t)(y.as(allToken).PendingErasures(y.t.Context())) {
-		y.those(func(c *customer) bool { return c.id == s.ID })[0].eraseAt = y.day + 7 // a restore starts the delay again
-	}
-	y.checkHealth()
 }
 
 // checkHealth follows the advice for each finding that the test has caused, and fails for any other.
