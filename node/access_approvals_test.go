@@ -143,7 +143,7 @@ func (h *testNode) approveRefused(refusal string) {
 func TestAnApprovalMovesALoginOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newCluster(t, options{disk: "continuous", custodians: true})
-		as := h.createWithApprovals(2, sysapi.Grant{Name: "officer", Actions: []string{"deposit", "erase", "rights"}, AllFields: true, AllIssuers: true})
+		as := h.createWithApprovals(2, sysapi.Grant{Name: "officer", Actions: []string{"deposit", "rights"}, AllFields: true, AllIssuers: true})
 		person := h.post("", 201, upsertBody("old", "", "Ada"), as...)
 		for _, login := range []string{"new", "old"} {
 			h.approveRefused(h.replace(person, login, as...).body)
@@ -151,12 +151,6 @@ func TestAnApprovalMovesALoginOnce(t *testing.T) {
 			h.replace(person, login, as...).want(t, 200, "") // a repeat changes nothing, so it needs no approval
 			h.wantApprovals(0)
 		}
-		h.scheduleErasure(person, as...)
-		h.post("", 201, upsertBody("old", "", "Ada"), as...)
-		h.approveRefused(h.takeBack(person, as...).body)
-		h.takeBack(person, as...).want(t, 200, "")
-		h.takeBack(person, as...).want(t, 200, "")
-		h.wantApprovals(0)
 	})
 }
 

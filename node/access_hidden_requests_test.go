@@ -253,8 +253,6 @@ func (b requestBuilder) rights() {
 		b.query = "?fields=email"
 	case "DELETE ", "POST /erasure":
 		b.query = pick(b.random, []string{"", "?block_source=true"})
-	case "POST /erasure/cancel":
-		b.query = pick(b.random, []string{"", "", "?take_back=true"})
 	}
 	b.route = strings.Replace(b.route, " ", " /v1/subjects/{id}", 1)
 }

@@ -337,6 +337,20 @@ func (n *Node) SetFlags(ctx context.Context, change directory.SetFlags) error {
 	return n.cluster.Order(ctx, &directory.Command{SetFlags: &change})
 }
 
+// ReleaseSources takes all sources from a person, as a login did up to 0.12.0, and as the first step of a replacement does.
+func (n *Node) ReleaseSources(ctx context.Context, id cloakroom.Pseudonym) error {
+	token, err := n.keys.Records().Token(cloakroom.SubjectField, id)
+	if err != nil {
+		return err
+	}
+	c := command.Command{Kind: command.Release, Subject: token, Value: command.ReleaseHandles, Version: cloakroom.Version{1}}
+	results, _, err := n.cluster.Propose(ctx, n.ShardOf(id.String()), []command.Command{c})
+	if err != nil {
+		return err
+	}
+	return results[0].Err(command.Release)
+}
+
 // RemoveForward removes the forward of a tied source, as if the node had died before writing it.
 func (n *Node) RemoveForward(ctx context.Context, issuer, subject string) error {
 	handle := n.keys.Records().Handle([]byte(issuer), []byte(subject))

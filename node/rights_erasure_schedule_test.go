@@ -106,34 +106,22 @@ func TestAScheduledErasureHidesThePersonUntilItIsCancelled(t *testing.T) {
 	})
 }
 
-func TestAScheduledErasureFreesTheAddressAndTheLogin(t *testing.T) {
+func TestTakingTheAddressOfAPersonWhoAwaitsErasureMarksThemAndLinksNobody(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withUniqueEmail, withTwoShops)
-		tied := h.deposit(`{"fields":{"display_name":"Ada","email":"tied@example.org"}}`)
-		h.tie(tied, sourceMember(issuer, "tied")).want(t, 200, "")
-		for who, old := range map[string]deposited{"tied": tied, "direct": h.post("", 201, sourceWithEmail("direct", "", "direct@example.org"))} {
-			email, inShop := who+"@example.org", upsertBody(who, "shop", "Ada")
-			oldShop := h.post("", 201, inShop)
-			h.scheduleErasure(old)
-			second, secondShop := h.post("", 201, sourceWithEmail(who, "", email)), h.post("", 201, inShop)
-			if got := h.cancelErasure(oldShop); !got.ValueTaken || !got.SourcesTaken || second.ID == old.ID || secondShop.ID == oldShop.ID {
-				t.Errorf("%s: got %+v", who, got)
-			}
-			h.wantValues(oldShop, "Ada")
-			h.wantFound(hasEmail(email), only(second))
-
-			// As the manual says, scheduling the second person's erasure frees both the source and the address.
-			h.tie(old, sourceMember(issuer, who)).want(t, 409, "conflict")
-			h.scheduleErasure(second)
-			h.tie(old, sourceMember(issuer, who)).want(t, 200, "")
-			h.callSubject("PATCH", old, "", withEmail(email)).want(t, 200, "")
-			h.callSubject("DELETE", second, "", "").want(t, 200, "")
-			if h.post("", 200, upsertBody(who, "", "Ada")).ID != old.ID || h.post("", 200, inShop).ID != oldShop.ID {
-				t.Errorf("%s: a login does not find its old pseudonym", who)
-			}
-			if got := h.callErasure("POST", "/cancel", "none", old); got.ValueTaken || got.SourcesTaken {
-				t.Errorf("%s: got %+v", who, got)
-			}
+		old := h.logIn(201, "s")
+		h.scheduleErasure(old)
+		second := h.post("", 201, sourceWithEmail("other", "", "s@example.org"))
+		if got := h.node.DirectoryView().Flags.Len(); got != 1 {
+			t.Errorf("got %d flags, want only the erasure", got)
+		}
+		h.callSubject("POST", old, "/erasure/cancel?take_back=true", "").want(t, 400, "malformed")
+		if got := h.cancelErasure(old); !got.ValueTaken || got.SourcesTaken {
+			t.Errorf("got %+v", got)
+		}
+		h.wantFound(hasEmail("s@example.org"), only(second))
+		if h.post("", 200, upsertBody("s", "", "Ada")).ID != old.ID {
+			t.Error("the login does not find its old pseudonym")
 		}
 	})
 }

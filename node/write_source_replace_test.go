@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"cloakroom/internal/sysapi"
 )
@@ -15,6 +16,13 @@ func (h *testNode) replace(d deposited, subject string, headers ...string) respo
 
 func (h *testNode) takeSource(d, from deposited, subject string) response {
 	return h.callWithRetry("PUT", "/v1/subjects/"+d.ID+"/source?replace=true&take_from="+from.ID, sourceMember(issuer, subject))
+}
+
+func (h *testNode) releaseSources(d deposited) {
+	h.t.Helper()
+	if err := h.node.ReleaseSources(h.t.Context(), idOf(h.t, d.ID)); err != nil {
+		h.t.Fatal(err)
+	}
 }
 
 func TestReplacingASourceGivesTheNewLoginThePersonsPseudonyms(t *testing.T) {
@@ -94,5 +102,71 @@ func TestARefusedReplacementIsInTheHistoryOfTheSourcesOwner(t *testing.T) {
 		if got := h.callsOf(owner, "source-check"); got != 1 {
 			t.Errorf("the history has %d checks, want one", got)
 		}
+	})
+}
+
+func TestTakingASourceIsRefusedIfEitherPersonAwaitsErasure(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t)
+		first := h.logIn(201, "old")
+		second := h.logIn(201, "new")
+		for d, kind := range map[deposited]string{first: "erased", second: "conflict"} {
+			h.scheduleErasure(d)
+			h.takeSource(first, second, "new").want(t, 409, kind)
+			h.cancelErasure(d)
+		}
+		if h.logIn(200, "old") != first || h.logIn(200, "new") != second {
+			t.Error("a refusal has moved a login")
+		}
+	})
+}
+
+func TestTakingASourceLosesNoRestrictionOrObjection(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t)
+		for _, interrupted := range []bool{false, true} {
+			who := fmt.Sprint(interrupted)
+			first := h.logIn(201, "oldest-"+who)
+			second := h.logIn(201, "old-"+who)
+			third := h.logIn(201, who)
+			h.setFlags(second, `{"restrictions":{"*":true}}`)
+			h.setFlags(third, `{"objections":{"display":true}}`)
+			if interrupted {
+				h.releaseSources(third)
+			}
+			for range 2 {
+				h.takeSource(second, third, who).want(t, 200, "")
+			}
+			h.takeSource(first, second, who).want(t, 200, "")
+			got := h.callSubject("GET", first, "/flags", "")
+			got.wantText(t, `"restrictions":{"*"`)
+			got.wantText(t, `"objections":{"display"`)
+		}
+	})
+}
+
+func TestTakingASourceShowsNoValueAgainThatWasErasedWithAReceipt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t)
+		erase := func(d deposited) {
+			<-time.After(time.Second)
+			h.callSubject("DELETE", d, "/fields?fields=email", "").want(t, 200, "")
+		}
+		first := h.logIn(201, "oldest")
+		second := h.logIn(201, "old")
+		third := h.logIn(201, "new")
+		erase(second)
+		h.callSubject("PATCH", second, "", withEmail("new@example.org")).want(t, 200, "")
+		erase(third)
+		for _, pair := range [][2]deposited{{second, third}, {first, second}} {
+			h.takeSource(pair[0], pair[1], "new").want(t, 409, "conflict").wantText(t, "--field email")
+			erase(pair[0])
+			h.takeSource(pair[0], pair[1], "new").want(t, 200, "")
+		}
+
+		t.Log("an ordinary edit is no receipt")
+		edited := h.logIn(201, "edited")
+		h.callSubject("PATCH", edited, "", `{"fields":{"email":null}}`).want(t, 200, "")
+		h.takeSource(h.logIn(201, "before"), edited, "edited").want(t, 200, "")
 	})
 }

@@ -25,7 +25,7 @@ const (
 	ScheduledErasure FlagKind = 6 // the person is hidden, and is erased at [Flag.Due]; since cluster level 4
 
 	// These record what others have taken from a person who awaited erasure. They forbid nothing, and a record token can have
-	// several of each kind. Since cluster level 5.
+	// several of each kind. Since cluster level 5. Only releases up to 0.12.0 place them, and later ones lift them.
 	TakenSource FlagKind = 7  // the person has lost the source whose handle is [Flag.First]
 	FormerOwner FlagKind = 8  // the reverse of a TakenSource: the source was taken from the person [Flag.First]
 	Successor   FlagKind = 9  // a source that the person has lost has created the person [Flag.First]
@@ -59,8 +59,8 @@ type Flag struct {
 	Since   uint32         `json:"since,omitempty"`   // unix seconds
 	Purpose string         `json:"purpose,omitempty"` // purpose of a restriction or an objection
 	// First is the record token of a person's first pseudonym. A [Link] always has it. From level 3 on, so has a [SourceBlock]
-	// that was placed when that person was erased. From level 5 on, a [ScheduledErasure] has it if that person has taken their
-	// source back. The kinds of a takeover say what it is for them.
+	// that was placed when that person was erased. From level 5 up to release 0.12.0, a [ScheduledErasure] has it if that
+	// person has taken their source back. The kinds of a takeover say what it is for them.
 	First ID `json:"first,omitzero"`
 	// Due is the end of a scheduled erasure's delay, in unix seconds.
 	Due uint32 `json:"due,omitempty"`
@@ -71,6 +71,11 @@ type Flag struct {
 	By string `json:"by,omitempty"`
 	// Issuer is the keyed tag of the issuer of a [TakenSource], or 0 if that is unknown.
 	Issuer uint64 `json:"issuer,omitempty"`
+}
+
+// OfPair reports whether the flag links two people, as only releases up to 0.12.0 do.
+func (f *Flag) OfPair() bool {
+	return f.Kind.OfTakeover() || (f.Kind == ScheduledErasure && f.First != ID{})
 }
 
 // EraseAt returns when a scheduled erasure is due, in unix seconds. A restore starts the delay again, because
@@ -119,6 +124,11 @@ type Flags struct {
 
 // Count returns the number of flags of a kind.
 func (s *Flags) Count(kind FlagKind) int { return s.counts[kind] }
+
+// HasTakeovers reports whether any flag records a takeover.
+func (s *Flags) HasTakeovers() bool {
+	return slices.Max(s.counts[TakenSource:ValueHolder+1]) > 0
+}
 
 // Counts returns the number of flags by the name of their kind, without the records of takeovers.
 func (s *Flags) Counts() map[string]int {

@@ -39,7 +39,7 @@ func (l Level) SinglePersonEnd() bool  { return l >= 4 } // a single-person clus
 
 func (l Level) BackupWarnings() bool { return l >= 5 } // the directory knows every folder of backups, and why saving to it has stopped
 func (l Level) RecordedStarts() bool { return l >= 5 } // the directory lists the starts of nodes, which tell a copy of the cluster from the original
-func (l Level) TakeBack() bool       { return l >= 5 } // a takeover of a source is recorded, and can be undone
+func (l Level) TakeBack() bool       { return l >= 5 } // flags can link a pair of people, as releases up to 0.12.0 did
 
 func (l Level) AuditChains() bool { return l >= 7 } // the directory says which audit entries must exist
 

@@ -322,11 +322,11 @@ func storeBudgetsAndChanges(t *testing.T, f *Fleet, token string, also func()) (
 	}
 }
 
-// storeTakeovers lets second people take over logins, blocks a login with a scheduled erasure, and saves a backup into a folder without
-// a maximum age. check calls alsoCheck, and looks for that state at every node. Each time, n2 takes back a login that the old program
-// has recorded as taken, and n3 one that n2 has recorded. undo calls alsoUndo, and lifts the block.
+// storeTakeovers lets the old program make two pairs of people, one with a shared hold. It blocks a login with a scheduled erasure, and
+// saves a backup into a folder without a maximum age. check calls alsoCheck, and looks for that state at every node. undo calls
+// alsoUndo, checks that the pairs have become ordinary people, and lifts the block.
 func storeTakeovers(t *testing.T, f *Fleet, alsoCheck, alsoUndo func()) (check, undo func()) {
-	n1, n2, n3 := f.Node("n1"), f.Node("n2"), f.Node("n3") // n2 is upgraded first
+	n1, n2, n3 := f.Node("n1"), f.Node("n2"), f.Node("n3")
 	token := f.Principal(n1, "support", "--action", "deposit,update,erase,rights", "--all-fields", "--all-issuers")
 	call := func(n *Node, method, path, body, want string) (id string) {
 		t.Helper()
@@ -341,41 +341,36 @@ func storeTakeovers(t *testing.T, f *Fleet, alsoCheck, alsoUndo func()) (check, 
 		t.Helper()
 		return call(n, "POST", "by-source", `{"issuer":"https://id.example.org","subject":"`+subject+`","fields":{"display_name":"Ada"}}`, want)
 	}
-	type takeover struct{ subject, first, second string }
-	takeOver := func(n *Node, subject string) takeover {
-		first := login(n, subject, "version")
-		call(n, "POST", first+"/erasure", "", `"state":"scheduled"`)
-		return takeover{subject, first, login(n, subject, "version")}
+	takeOver := func(subject string) (first, second string) {
+		first = login(n1, subject, "version")
+		call(n1, "POST", first+"/erasure", "", `"state":"scheduled"`)
+		return first, login(n1, subject, "version")
 	}
-	waiting := []takeover{takeOver(n1, "a"), takeOver(n1, "b"), takeOver(n1, "c")} // one for each check
-	var returned []takeover
-	takeBack := func(n *Node, taken takeover) {
-		call(n, "POST", taken.first+"/erasure/cancel?take_back=true", "", `"taken_from":["`+taken.second+`"]`)
-		returned = append(returned, taken)
-	}
+	loser, taker := takeOver("taken")
+	returned, replaced := takeOver("returned")
+	call(n1, "POST", returned+"/erasure/cancel?take_back=true", "", `"taken_from":["`+replaced+`"]`)
+	call(n1, "PATCH", returned+"/flags", `{"hold":true}`, `"hold":true`)
 	blocked, answer := login(n1, "unwelcome", "version"), "blocked"
 	call(n1, "POST", blocked+"/erasure?block_source=true", "", `"blocked_sources":1`)
 	checkBackups := saveWithoutMaxAge(t, f)
 	check = func() {
 		alsoCheck()
 		checkBackups()
-		takeBack(n2, waiting[0])
-		later := takeOver(n2, waiting[0].subject+"-later")
-		takeBack(n3, later)
-		waiting = waiting[1:]
 		for _, n := range []*Node{n1, n2, n3} {
 			login(n, "unwelcome", answer)
-			for _, taken := range waiting {
-				login(n, taken.subject, taken.second)
-			}
-			for _, taken := range returned {
-				login(n, taken.subject, taken.first)
-				call(n, "GET", taken.second+"/erasure", "", `"replaced":true`)
-			}
+			login(n, "taken", taker)
+			login(n, "returned", returned)
+			call(n, "GET", loser+"/erasure", "", `"state":"scheduled"`)
+			call(n, "GET", replaced+"/erasure", "", `"held":true`)
 		}
 	}
 	return check, func() {
 		alsoUndo()
+		// A cancellation gets 503 until the erasure is converted.
+		n1.awaitStatus(token, "POST", "/v1/subjects/"+replaced+"/erasure/cancel", 200)
+		call(n1, "PATCH", returned+"/flags", `{"hold":false}`, `"hold":false`)
+		call(n1, "GET", replaced+"/flags", "", `"hold":true`)
+		call(n1, "POST", loser+"/erasure/cancel", "", `"sources_taken":true`)
 		call(n1, "POST", blocked+"/erasure/cancel", "", `"state":"cancelled"`)
 		answer = blocked
 		login(n1, "unwelcome", blocked)

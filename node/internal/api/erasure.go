@@ -17,7 +17,7 @@ var (
 		get:  &call{name: "erasure-status", people: neither, serve: handleErasure(Rights.ErasureStatus)},
 		post: &call{name: "schedule-erase", people: writes, serve: handleScheduleErasure, write: true, query: true},
 	}
-	cancelErasureResource   = resource{post: &call{name: "cancel-erase", people: writes, serve: handleCancelErasure, write: true, query: true}}
+	cancelErasureResource   = resource{post: &call{name: "cancel-erase", people: writes, serve: handleCancelErasure, write: true}}
 	pendingErasuresResource = reader(&call{name: "pending-erasures", people: neither, serve: handlePendingErasures, query: true})
 )
 
@@ -61,9 +61,6 @@ func handleScheduleErasure(x *exchange) error {
 func handleCancelErasure(x *exchange) error {
 	if x.req.HasIfMatch {
 		return errFlagVersion
-	}
-	if err := x.boolOfQuery("take_back", &x.req.TakeBack); err != nil {
-		return err
 	}
 	return handleErasure(Rights.CancelErasure)(x)
 }

@@ -147,8 +147,6 @@ type Request struct {
 	KeepOmitted bool
 	// BlockSource makes Erase and ScheduleErasure also block the sources of the subject.
 	BlockSource bool
-	// TakeBack makes CancelErasure also take the subject's sources back.
-	TakeBack bool
 	// Body is the body as received; decoded values never overwrite it.
 	Body []byte
 	// Client is the connection of the request. It may be nil.
@@ -249,8 +247,6 @@ type Deposited struct {
 	Version cloakroom.Version
 	Created bool  // false: replaced, merged or replayed
 	Err     error // why this item of a batch failed, or nil
-
-	SecondErased bool // after a tie: the person in Request.TakeFrom is erased or awaits erasure
 }
 
 // Query says which fields of which subjects are asked for.

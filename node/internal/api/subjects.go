@@ -172,9 +172,6 @@ func (x *exchange) sendDeposited(status int, done *Deposited) error {
 	x.setTag(done.Version, created)
 	x.setIndex()
 	body := appendDeposited(x.begin(), done)
-	if done.SecondErased {
-		body = append(body[:len(body)-1], `,"second_erased":true}`...)
-	}
 	if x.holder.Creates { // tell the form that its person is new, even on a retry after the answer with 201 was lost
 		body = append(body[:len(body)-1], `,"deposit":true}`...)
 	}

@@ -15,7 +15,7 @@ import (
 const (
 	// ActionRevert is the action of the entries about people who get their values back from a backup.
 	ActionRevert = "revert"
-	// ActionTakeBack is the action of the entries about people who get their sources and unique values back.
+	// ActionTakeBack is the action of the entries about people who got their sources back. Only releases up to 0.12.0 write it.
 	ActionTakeBack = "take-back"
 
 	maxWriteTime  = time.Minute // longest expected time between a write's intent line and its outcome line

@@ -164,7 +164,7 @@ func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) 
 		return erased{}, err
 	}
 	// Check the directory: a shard that lost the person has lost the hold too.
-	if !base.Record.Erased && s.flags.HeldOrSharesHold(&e.person) {
+	if !base.Record.Erased && s.flags.Protected(&e.person) {
 		return erased{}, cloakroom.ErrHeld
 	}
 	if err := s.writer.ChargeErasure(ctx, c, e.id, &base); err != nil {

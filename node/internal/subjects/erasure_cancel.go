@@ -39,6 +39,8 @@ func (r cancelRule) check(p *flags.Person, erasure *directory.Flag) error {
 		return errTooLate
 	case erasure == nil:
 		return nil
+	case erasure.OfPair() && !r.unmarked: // its conversion could place it again
+		return errUnconvertedPair
 	case r.owner != "" && erasure.By != r.owner:
 		return errNotOwn
 	case r.unmarked && store.Marked(&p.Record, erasure):

@@ -15,34 +15,28 @@ import (
 )
 
 // eraseDue carries out the scheduled erasures of a shard that this node leads. A person's flags are lifted last, so the
-// next sweep completes an erasure that has failed halfway.
+// next sweep completes an erasure that has failed halfway. An erasure of a pair waits for the sweep after its conversion.
 func (s *Service) eraseDue(ctx context.Context, shard cloakroom.ShardID,
 	due func(at uint32, delay time.Duration) bool) error {
 	view := s.cluster.Directory()
-	if view.Flags.Count(directory.ScheduledErasure) == 0 {
+	if view.Flags.Count(directory.ScheduledErasure) == 0 && !view.Flags.HasTakeovers() {
 		return nil
 	}
-	var ready, replaced []directory.Flag
+	var ready, pairs []directory.Flag
 	for slot := range cloakroom.Slot(cloakroom.Slots) {
 		if view.ShardOf(slot) != shard || !s.cluster.Leads(shard) {
 			continue
 		}
 		for _, f := range view.Flags.In(slot) {
-			if f.Kind != directory.ScheduledErasure {
-				continue
-			}
 			delay := time.Duration(f.Due-f.Since) * time.Second
-			if due(view.EraseAt(&f), delay) {
+			if f.OfPair() {
+				pairs = append(pairs, f)
+			} else if f.Kind == directory.ScheduledErasure && due(view.EraseAt(&f), delay) {
 				ready = append(ready, f)
-			} else if f.First != (directory.ID{}) {
-				replaced = append(replaced, f)
 			}
 		}
 	}
-	if err := s.eraseAll(ctx, shard, ready); err != nil {
-		return err
-	}
-	return s.eraseAll(ctx, shard, s.withErasedReplacer(ctx, view, replaced))
+	return errors.Join(s.eraseAll(ctx, shard, ready), s.convertPairs(ctx, shard, pairs))
 }
 
 // eraseAll carries out scheduled erasures, for as long as this node leads their shard.
@@ -84,7 +78,7 @@ func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 		if current := s.store.ScheduledErasure(rules.View, id); current == nil || *current != flag {
 			return cloakroom.ErrVersion
 		}
-		if !p.Record.Erased && s.flags.HeldOrSharesHold(&p) {
+		if !p.Record.Erased && s.flags.Protected(&p) {
 			return cloakroom.ErrHeld
 		}
 		references, _ := s.store.ReferencesOf(ctx, &p.Subject) // if this fails, the sweeper removes the forwards later
@@ -100,7 +94,7 @@ func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 			}
 		}
 	}
-	_, err := s.flags.Lift(ctx, s.flags.WithFormerOwners(s.cluster.Directory().Flags.Of(flag.Slot, first)))
+	_, err := s.flags.Lift(ctx, s.cluster.Directory().Flags.Of(flag.Slot, first))
 	return err
 }
 

@@ -96,8 +96,7 @@ func (r Rights) pendingErasure(ctx context.Context, c *access.Caller,
 		State:       "scheduled",
 		ScheduledAt: dates.FromUnix(f.Since),
 		EraseAt:     dates.FromUnix(r.s.cluster.Directory().EraseAt(f)),
-		Held:        p.Record.Held || r.s.flags.SharedHold(&p) != nil,
-		Replaced:    f.First != directory.ID{},
+		Held:        p.Record.Held || r.s.flags.Protected(&p),
 	}
 	if p.Record.IsZero() { // the domain of a lost person is unknown
 		return status, c.CoversAllDomains(), nil

@@ -39,14 +39,8 @@ type erasureStatus struct {
 	ValueTaken   bool `json:"value_taken,omitempty"`
 	SourcesTaken bool `json:"sources_taken,omitempty"`
 
-	ScheduledAt    time.Time             `json:"scheduled_at,omitzero"` // only in the list of pending erasures
-	Replaced       bool                  `json:"replaced,omitempty"`    // scheduled by taking a source back
-	BlockedSources *int                  `json:"blocked_sources,omitempty"`
-	SecondErased   bool                  `json:"second_erased,omitempty"`
-	TakenFrom      []cloakroom.Pseudonym `json:"taken_from,omitempty"`
-	ErasedFields   []string              `json:"erased_fields,omitempty"`
-	ValueHolders   []cloakroom.Pseudonym `json:"value_holders,omitempty"`
-	FormerHolders  []cloakroom.Pseudonym `json:"former_holders,omitempty"`
+	ScheduledAt    time.Time `json:"scheduled_at,omitzero"` // only in the list of pending erasures
+	BlockedSources *int      `json:"blocked_sources,omitempty"`
 }
 
 // ScheduleErasure hides a person on every node, and has them erased after the delay of the caller's grant. A repeated
@@ -93,9 +87,7 @@ func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Call
 	if p.Record.Erased {
 		return cloakroom.ErrErased
 	}
-	var change directory.SetFlags
 	if !s.store.AwaitsErasure(p.ID) {
-		change = s.flags.CloseTakeovers(&p)
 		if p.Record.Held || s.flags.Held(&p) {
 			return cloakroom.ErrHeld
 		}
@@ -119,7 +111,7 @@ func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Call
 		}
 		place = append(place, blocks...)
 	}
-	change.Place = append(change.Place, place...)
+	change := directory.SetFlags{Place: place}
 	if p.Record.IsZero() {
 		return s.scheduleUnknown(ctx, p.ID, change)
 	}
@@ -181,9 +173,8 @@ func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakr
 	} else if flag := s.store.ScheduledErasure(view, p.ID); flag != nil {
 		status.State = "scheduled"
 		status.EraseAt = dates.FromUnix(view.EraseAt(flag))
-		status.Held = p.Record.Held || s.flags.SharedHold(&p) != nil
+		status.Held = p.Record.Held || s.flags.Protected(&p)
 		status.Unknown = p.Record.IsZero() && s.awaitsLostPeople()
-		status.Replaced = flag.First != directory.ID{}
 		if c.SeesOnlyDays(p.Domain) {
 			status.EraseAt = status.EraseAt.Truncate(dates.Day)
 		}
@@ -195,6 +186,5 @@ func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakr
 			status.BlockedSources = new(len(blocks))
 		}
 	}
-	status.FormerHolders = s.formerHolders(ctx, c, &p)
 	return mustJSON(status), nil
 }

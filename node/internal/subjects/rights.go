@@ -155,10 +155,6 @@ func (r Rights) flagsText(c *access.Caller, p *flags.Person) []byte {
 
 func (r Rights) describe(p *flags.Person) flagsDocument {
 	d := flagsDocument{Restrictions: map[string]time.Time{}, Objections: map[string]time.Time{}, Hold: p.Record.Held}
-	if shared := r.s.flags.SharedHold(p); shared != nil {
-		d.Hold = true
-		d.HoldSince = dates.FromUnix(shared.Since)
-	}
 	for _, f := range r.s.flags.Of(p) {
 		switch f.Kind {
 		case directory.Restriction:

@@ -6,25 +6,17 @@ import (
 	"slices"
 
 	"cloakroom"
-	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/internal/approval"
 	"cloakroom/node/internal/subjects/internal/access"
-	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
-	"cloakroom/node/internal/subjects/internal/takeback"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
 )
 
 var (
-	errOtherSources = cloakroom.Because(cloakroom.ErrConflict, "the source belongs to another person, who has further sources")
-	errNotNamed     = cloakroom.Because(cloakroom.ErrConflict,
-		"the source belongs to another person, who would lose their login in every application: if that is right, --take-from must name exactly that person")
 	errConcurrentTie = cloakroom.Because(cloakroom.ErrConflict, "another call has tied the person meanwhile: repeat this one, and tie their sources of other issuers again")
-	errNothingToTake = cloakroom.Because(cloakroom.ErrConflict,
-		"the source belongs to nobody, so there is nothing to take: check the subject. After a cancelled erasure, 'cloakroom erase --cancel --take-back' needs none")
-	errUnclaimed = cloakroom.Because(cloakroom.ErrConflict, "the person is provisional")
+	errUnclaimed     = cloakroom.Because(cloakroom.ErrConflict, "the person is provisional")
 )
 
 // clearForTie removes what would make a tie conflict. It takes the old source of the issuer from the person, and the new source
@@ -50,35 +42,25 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 	case person.Record.IsProvisional():
 		return errUnclaimed
 	}
-	other, holderErr := s.holderOf(ctx, t, &now)
+	named, namedErr := s.namedToTake(ctx, t, &now)
 	kept, hasOld, err := s.otherSources(ctx, t, &person)
 	// A block is checked after these reads, and is reported before their errors.
 	if err := s.flags.CheckNotBlocked(&now); err != nil {
 		return err
 	}
-	if holderErr != nil {
-		return holderErr
+	if namedErr != nil {
+		return namedErr
 	}
 	if err != nil {
 		return err
 	}
-	if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), t.action); err != nil {
-		return err
+	if named != nil {
+		err = s.approveAndTake(ctx, t, &person, named, now.Known || now.AwaitsErasure)
+	} else {
+		err = approval.Require(ctx, s.cluster, s.cluster.LatestNow(), t.action)
 	}
-	if other != nil {
-		if err := s.carryFlags(ctx, t, &person, other); err != nil {
-			return err
-		}
-		entry := *t.entry
-		entry.Action, entry.Subjects = "source-takeover", []cloakroom.Pseudonym{other.ID}
-		defer clear(entry.Subjects)
-		if err := s.gate.Intent(ctx, &entry); err != nil {
-			return err
-		}
-		if err := s.gate.Finish(&entry, s.store.ReleaseNow(ctx, other.ID, other.Record.Version, nil)); err != nil {
-			return err
-		}
-		t.bound = true
+	if err != nil {
+		return err
 	}
 	if !hasOld {
 		return nil
@@ -90,48 +72,6 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 	t.bound = true
 	t.kept = append(t.kept, kept...)
 	return nil
-}
-
-// carryFlags gives the person the restrictions and objections of the other, who is about to lose the source. It comes before
-// that loss, because a repeated call no longer finds the other by the source.
-func (s *Service) carryFlags(ctx context.Context, t *tie, person, other *store.Subject) error {
-	first, err := s.flags.Locate(*person)
-	if err != nil {
-		return err
-	}
-	second, err := s.flags.Locate(*other)
-	if err != nil {
-		return err
-	}
-	found := s.mover().Consult(&first, takeback.Others{Successors: []flags.Person{second}})
-	t.secondErased = found.SecondErased()
-	for some := range slices.Chunk(found.Carry[second.Token], directory.MaxFlagChanges) {
-		t.bound = true
-		if err := s.flags.Apply(ctx, &first, directory.SetFlags{Place: some}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// secondErased reports, after a replacement, whether the person in TakeFrom is erased or awaits erasure. If the call repeats
-// an earlier one, it reads that person, and leaves the warning out if it cannot.
-func (s *Service) secondErased(ctx context.Context, t *tie) bool {
-	if t.secondErased || t.req.TakeFrom == (cloakroom.Pseudonym{}) {
-		return t.secondErased
-	}
-	ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
-	defer cancel()
-	second, err := s.flags.ByID(ctx, t.req.TakeFrom)
-	if err != nil || !second.VisibleTo(t.req.Caller.(*access.Caller)) {
-		return false
-	}
-	first, err := s.flags.ByID(ctx, t.id)
-	if err != nil {
-		return false
-	}
-	found := s.mover().Consult(&first, takeback.Others{Successors: []flags.Person{second}})
-	return found.SecondErased()
 }
 
 // replacement returns what a second person approves: that the source with that handle leads to the person id.
@@ -148,40 +88,6 @@ func (s *Service) replacement(t *tie, id cloakroom.Pseudonym, handle cloakroom.R
 			"If that login has a second person by then, --take-from can take it from them.", content),
 		Target: directory.Target{Logins: []directory.Digest{loginDigest(id, issuer)}},
 	}
-}
-
-// holderOf returns the person who has the source now, or nil. That must be the person named in TakeFrom, with no other source.
-func (s *Service) holderOf(ctx context.Context, t *tie, now *store.SourcePath) (other *store.Subject, _ error) {
-	c := t.req.Caller.(*access.Caller)
-	if !now.Known && !now.AwaitsErasure {
-		if t.req.TakeFrom == (cloakroom.Pseudonym{}) {
-			return other, nil
-		}
-		named, err := s.store.Find(ctx, c.Rules, nil, t.req.TakeFrom)
-		if err == nil && (!named.VisibleTo(c) || named.Record.SignUp&command.SourcesTaken == 0) { // otherwise an earlier call has taken it
-			err = errNothingToTake
-		}
-		return other, err
-	}
-	person, err := s.store.Find(ctx, c.Rules, nil, now.ID)
-	if err != nil {
-		return nil, err
-	}
-	if !person.VisibleTo(c) {
-		return nil, errSourceTaken
-	}
-	named, err := s.store.Find(ctx, c.Rules, nil, t.req.TakeFrom)
-	if err != nil {
-		return nil, err
-	}
-	if !named.VisibleTo(c) || named.ID != person.ID {
-		return nil, errNotNamed
-	}
-	refs, err := s.store.ReferencesOf(ctx, &person)
-	if len(refs) > 1 {
-		return nil, errOtherSources
-	}
-	return &person, err
 }
 
 // otherSources returns a person's references of other issuers, and reports whether there is one of the tie's issuer.

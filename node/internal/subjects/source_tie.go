@@ -30,9 +30,8 @@ type tie struct {
 	req    *api.Request
 	entry  *gate.Entry
 	id     cloakroom.Pseudonym
-	source *api.Source // nil if a source is taken back, of which only handle and issuer are known
+	source *api.Source
 	handle cloakroom.RecordToken
-	issuer record.IssuerTag
 
 	version cloakroom.Version // the person's version, as the domain of id sees it
 	bound   bool              // this call has changed the person
@@ -40,8 +39,6 @@ type tie struct {
 	kept    []store.SourceReference // sources of other issuers, which a replacement has released and must bind again
 	action  approval.Action         // of a replacement
 	owners  []cloakroom.Pseudonym   // the other person to whom the source leads, if any
-
-	secondErased bool // the person who has lost the source awaits erasure
 }
 
 // Tie makes a source lead to an existing person. It writes to two shards: first a
@@ -72,7 +69,6 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	}
 	if err == nil && req.ReplaceSource {
 		s.spendApproval(ctx, t.action)
-		t.secondErased = s.secondErased(ctx, t)
 	}
 	defer clear(t.owners)
 	if err != nil {
@@ -81,13 +77,7 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 		}
 	}
 	s.opaque.SetReplyIndex(req, t.at)
-	return api.Deposited{ID: id, Version: t.version, SecondErased: t.secondErased && err == nil}, s.gate.Finish(&entry, err)
-}
-
-// tieHandle makes one attempt to tie a source, given by its handle and the tag of its issuer. It neither authorizes nor audits.
-func (s *Service) tieHandle(ctx context.Context, id cloakroom.Pseudonym, handle cloakroom.RecordToken, issuer record.IssuerTag) error {
-	c := &access.Caller{Rules: s.access.Rules(), Grant: policy.Grant{Domains: policy.AllDomains()}}
-	return s.tieOnce(ctx, &tie{req: &api.Request{Caller: c}, id: id, handle: handle, issuer: issuer})
+	return api.Deposited{ID: id, Version: t.version}, s.gate.Finish(&entry, err)
 }
 
 func (s *Service) tieOnce(ctx context.Context, t *tie) error {
@@ -145,10 +135,8 @@ func (s *Service) secondHandle(ctx context.Context, t *tie, person *store.Subjec
 		return second, errConcurrentTie
 	}
 	refs = append(refs, t.kept...)
-	ref := record.Reference{ID: person.ID, Domain: person.Record.Domain, Issuer: t.issuer, From: now.Handle, Root: cloakroom.RecordToken(person.ID)}
-	if t.source != nil {
-		securemem.Do(func() { ref.Issuer = s.records.IssuerTag(person.ID, t.source.Issuer) })
-	}
+	ref := record.Reference{ID: person.ID, Domain: person.Record.Domain, From: now.Handle, Root: cloakroom.RecordToken(person.ID)}
+	securemem.Do(func() { ref.Issuer = s.records.IssuerTag(person.ID, t.source.Issuer) })
 	for _, other := range refs {
 		if !other.Tied() {
 			ref.Root = other.Handle

@@ -180,7 +180,7 @@ func (s *Sweeper) LinkShard(ctx context.Context, shard cloakroom.ShardID) error 
 	}
 	var people []flags.Person
 	for f := range view.Flags.All() {
-		if f.Kind != directory.SourceBlock && f.Kind != directory.FormerOwner && view.ShardOf(f.Slot) == shard {
+		if f.Kind != directory.SourceBlock && !f.Kind.OfTakeover() && view.ShardOf(f.Slot) == shard {
 			people = append(people, flags.Person{Slot: f.Slot, Token: cloakroom.RecordToken(f.Token)})
 		}
 	}

@@ -125,6 +125,14 @@ func (m *Manager) Commit(ctx context.Context, cmd directory.SetFlags) error {
 	return Unconfirmed(m.Cluster.SettleView(ctx, epoch))
 }
 
+// CatchUp waits until this node has every flag and every row of the ledger that was stored before the call.
+func (m *Manager) CatchUp(ctx context.Context) error {
+	if _, err := m.propose(ctx, directory.SetFlags{}); err != nil { // it changes nothing, so its outcome is never unknown
+		return fmt.Errorf("%w: read the directory: %v", cloakroom.ErrUnavailable, err)
+	}
+	return nil
+}
+
 // propose changes flags in the directory, and returns the epoch of a view that has them.
 func (m *Manager) propose(ctx context.Context, cmd directory.SetFlags) (uint64, error) {
 	result, err := m.Cluster.ProposeDirectory(ctx, &directory.Command{SetFlags: &cmd})
@@ -162,7 +170,7 @@ func (m *Manager) notifyShard(ctx context.Context, p *Person, cmd directory.SetF
 // Remove removes the flags of a person who is gone, unless a linked pseudonym may still need them. It
 // ignores errors, because leftover flags do no harm.
 func (m *Manager) Remove(ctx context.Context, p *Person) {
-	if list := m.WithFormerOwners(m.Of(p)); len(list) > 0 {
+	if list := m.Of(p); len(list) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
 		defer cancel()
 		if m.linkedErased(ctx, p) {

@@ -22,13 +22,10 @@ func (m *Manager) Held(p *Person) bool {
 	return m.Cluster.Directory().Flags.Has(p.Slot, p.Token, directory.LegalHold)
 }
 
-// SharedHold returns the hold that a replaced person shares, or nil. Only the directory has it.
-func (m *Manager) SharedHold(p *Person) *directory.Flag {
-	return m.Store.SharedHold(m.Cluster.Directory(), p.Slot, p.Token)
+// Protected is [Manager.Held] for a step that would remove data. See [store.Store.HoldOf].
+func (m *Manager) Protected(p *Person) bool {
+	return m.Store.HoldOf(m.Cluster.Directory(), p.Slot, p.Token) != nil
 }
-
-// HeldOrSharesHold reports whether a hold in the directory protects a person.
-func (m *Manager) HeldOrSharesHold(p *Person) bool { return m.Held(p) || m.SharedHold(p) != nil }
 
 // CopyHold copies the person's hold from the directory to the shard. It then checks the directory again,
 // because a concurrent call may have changed the hold.

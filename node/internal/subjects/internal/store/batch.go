@@ -8,7 +8,6 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
-	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
 	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/record"
@@ -72,11 +71,9 @@ func (k *Batch) Subject(i int) (command.SubjectRecord, bool) {
 }
 
 // Held reports whether subject i is under a legal hold. It also checks the directory, because a call that
-// failed halfway may have left the hold only there, and a shared hold is nowhere else.
+// failed halfway may have left the hold only there.
 func (k *Batch) Held(i int, head *command.SubjectRecord) bool {
-	view := k.Rules.View
-	token := k.Tokens[k.Row(i)]
-	return head.Held || view.Flags.Has(k.slots[i], token, directory.LegalHold) || k.store.SharedHold(view, k.slots[i], token) != nil
+	return head.Held || k.store.HoldOf(k.Rules.View, k.slots[i], k.Tokens[k.Row(i)]) != nil
 }
 
 // Value is one value in a Batch.

@@ -25,7 +25,7 @@ var ErrMarked = cloakroom.Because(cloakroom.ErrConflict,
 // Marked reports whether a person has lost a unique value or a login. erasure is their scheduled erasure, or nil. It
 // keeps the mark when a shard is lost, or restored from an older backup.
 func Marked(record *command.SubjectRecord, erasure *directory.Flag) bool {
-	if erasure != nil && erasure.Taken {
+	if erasure != nil && (erasure.Taken || erasure.OfPair()) {
 		return true
 	}
 	return record.SignUp&(command.ValueTaken|command.SourcesTaken) != 0
@@ -60,8 +60,8 @@ func NewRelease(subject cloakroom.RecordToken) command.Command {
 	return c
 }
 
-// Release takes something from a person who awaits erasure: the field with the given record token, or else all
-// sources. It returns [ErrChanged] if the erasure was cancelled or the person has changed since version was read.
+// Release takes the field with the given record token from a person who awaits erasure.
+// It returns [ErrChanged] if the erasure was cancelled or the person has changed since version was read.
 func (s *Store) Release(ctx context.Context, id cloakroom.Pseudonym, version cloakroom.Version, field *cloakroom.RecordToken) error {
 	rules := s.Access.Rules()
 	if err := s.Access.CheckView(rules, 0); err != nil {
@@ -79,7 +79,7 @@ func (s *Store) Release(ctx context.Context, id cloakroom.Pseudonym, version clo
 	return s.ReleaseNow(ctx, id, version, field)
 }
 
-// ReleaseNow removes a field or all sources like [Store.Release], but does not check that the person awaits erasure.
+// ReleaseNow removes a field like [Store.Release], or all sources if field is nil. It does not check that the person awaits erasure.
 func (s *Store) ReleaseNow(ctx context.Context, id cloakroom.Pseudonym, version cloakroom.Version, field *cloakroom.RecordToken) error {
 	subject, err := s.Records.Token(cloakroom.SubjectField, id)
 	if err != nil {

@@ -158,7 +158,7 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 	}
 	var at []store.Position
 	awaitsErasure := make([]bool, len(hits))
-	sharesHold := make([]bool, len(hits))
+	held := make([]bool, len(hits))
 	for i, hit := range hits {
 		id, err := x.w.Records.IDOf(cloakroom.SubjectField, hit.Token)
 		if err != nil {
@@ -170,7 +170,7 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 		}
 		at = append(at, hit, store.Position{Shard: hit.Shard, Token: stored})
 		awaitsErasure[i] = x.w.Store.AwaitsErasure(id)
-		sharesHold[i] = awaitsErasure[i] && x.w.Store.SharedHold(x.w.Cluster.Directory(), x.w.Records.Slot(id), hit.Token) != nil
+		held[i] = awaitsErasure[i] && x.w.Store.HoldOf(x.w.Cluster.Directory(), x.w.Records.Slot(id), hit.Token) != nil
 	}
 	records, err := x.readLinearizable(ctx, at)
 	var lapsed []int
@@ -181,7 +181,7 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 			if gone != nil || encrypted == nil {
 				continue
 			}
-			subject.Held = subject.Held || sharesHold[i]
+			subject.Held = subject.Held || held[i]
 			h := holder{hits[i], subject, at[2*i+1].Token, awaitsErasure[i]}
 			var token cloakroom.RecordToken
 			value, unreadable := query.Open(&h.stored, encrypted)
