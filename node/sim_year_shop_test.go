@@ -95,7 +95,7 @@ func (y *year) changeMind(c *customer) {
 		return
 	}
 	shop := y.as(y.appToken)
-	_, err := shop.FindOrCreate(ctx, c.login, client.Subject{Fields: textFields(c.values)})
+	_, err := shop.FindOrCreate(ctx, c.login, client.Subject{Fields: client.Fields{"display_name": client.Text("Kim")}})
 	y.same("a login during the delay is refused", errors.Is(err, cloakroom.ErrErased), true)
 	must[client.ErasureStatus](y.t)(shop.CancelErasure(ctx, c.id))
 	y.changedMinds++
