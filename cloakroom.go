@@ -96,6 +96,6 @@ const (
 	StateStored     State = "stored"     // the person exists, even if no read returns them
 	StateErased     State = "erased"     // the pseudonym never takes a value again
 	StateBlocked    State = "blocked"    // the source must not get a new person
-	StateRestricted State = "restricted" // the source belongs to a person with a restriction or an objection
+	StateRestricted State = "restricted" // the source belongs to a person with a restriction, an objection or a scheduled erasure
 	StateAbsent     State = "absent"     // none of these
 )

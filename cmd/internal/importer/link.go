@@ -51,8 +51,11 @@ func (s *sender) link(ctx context.Context, b *batch, items []item) (rest []item,
 		case refused && len(refusal.Faults) > 0:
 			s.imp.inFlight.Add(1) // refuse decrements it again
 			return s.refuse(it, s.imp.column(refusal.Faults[0].Field), printable(refusal.Faults[0].Reason))
+		case errors.Is(err, cloakroom.ErrErased): // the erasure was scheduled after the check
+			s.imp.inFlight.Add(1)
+			return s.refuse(it, "", "not stored: the source belongs to a person who awaits erasure")
 		case errors.Is(err, cloakroom.ErrValueTaken), errors.Is(err, cloakroom.ErrMalformed),
-			errors.Is(err, cloakroom.ErrTooLarge), errors.Is(err, cloakroom.ErrBlocked):
+			errors.Is(err, cloakroom.ErrTooLarge), errors.Is(err, cloakroom.ErrBlocked), errors.Is(err, cloakroom.ErrHeld):
 			s.imp.inFlight.Add(1)
 			return s.refuseItem(it, err)
 		default:

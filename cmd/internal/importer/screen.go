@@ -13,7 +13,7 @@ import (
 // refusedStates gives the reasons for which a new person is not stored.
 var refusedStates = map[cloakroom.State]string{
 	cloakroom.StateBlocked:    "not stored: the source was blocked when its person was erased",
-	cloakroom.StateRestricted: "not stored: the source belongs to a stored person with a restriction or an objection",
+	cloakroom.StateRestricted: "not stored: the source belongs to a stored person with a restriction or an objection, or to one who awaits erasure",
 }
 
 // screen asks the node about the items that are in the map or have a source, and returns the items that may be sent. It leaves

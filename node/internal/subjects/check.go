@@ -135,14 +135,15 @@ func (r Rights) checkSources(ctx context.Context, how store.ReadOptions, check *
 	return told, err
 }
 
-// checkSource reports whether the source is blocked, or leads to a restricted person. It returns
+// checkSource reports whether the source is blocked, or leads to a person who is restricted or awaits erasure. It returns
 // StateAbsent otherwise.
 func (r Rights) checkSource(t *store.SourcePath) (cloakroom.State, error) {
 	err := r.s.flags.CheckNotBlocked(t)
 	if errors.Is(err, cloakroom.ErrBlocked) {
 		return cloakroom.StateBlocked, nil
 	}
-	if err != nil || !t.Known {
+	hasPerson := t.Known || t.AwaitsErasure
+	if err != nil || !hasPerson {
 		return cloakroom.StateAbsent, err
 	}
 	person, err := r.s.flags.Locate(store.Subject{ID: t.ID})
