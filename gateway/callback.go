@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"cloakroom"
 	"cloakroom/client"
@@ -110,7 +111,9 @@ func (s *Server) admit(ctx context.Context, app *Application, a *attempt, c clai
 		p.log.Warn("a claim was not stored", "field", field, "error", "it is unverified; for an address, see store_unverified_email")
 	}
 	id, err := s.store(ctx, app, a, client.Source{Issuer: p.Issuer, Subject: subject}, values)
-	switch {
+	switch problem, _ := errors.AsType[*client.Problem](err); {
+	case problem != nil && !problem.EraseAt.IsZero():
+		return nil, s.awaitsErasure(p, problem.EraseAt)
 	case errors.Is(err, errOtherPerson):
 		return nil, s.unmet("login_required", "The person is not known here, or is not the one whom the request or the session names.")
 	case errors.Is(err, cloakroom.ErrBlocked), errors.Is(err, cloakroom.ErrNotFound), errors.Is(err, cloakroom.ErrHeld):
@@ -197,6 +200,16 @@ func (s *Server) refuse(p *provider, reason string) *oauthError {
 	s.metrics.signIns.WithLabelValues("refused").Inc()
 	p.log.Info("a sign-in was refused", "reason", reason)
 	return &oauthError{http.StatusForbidden, "access_denied", "This account may not sign in here."}
+}
+
+// awaitsErasure refuses the sign-in of a person who awaits erasure, and tells them the day. Outside the default domain, the
+// cluster may not tell the time.
+func (s *Server) awaitsErasure(p *provider, date time.Time) *oauthError {
+	refusal := s.refuse(p, "the person awaits erasure")
+	refusal.status = http.StatusConflict
+	refusal.text = "This account will be erased on " + date.UTC().Format("2 January 2006") +
+		" (UTC), so you cannot sign in. To keep it, contact the people who run this site before then."
+	return refusal
 }
 
 // unmet refuses a sign-in that does not meet the application's requirements.

@@ -28,12 +28,14 @@ func (s *Server) respond(w http.ResponseWriter, r *http.Request, a *attempt, par
 	s.render(w, http.StatusOK, page{Form: form})
 }
 
-// fail ends an attempt. It tells the application if one has asked, and otherwise the visitor.
+// fail ends an attempt. It tells the application if one has asked, and otherwise the visitor. The date of an erasure always goes to
+// the visitor, because few applications show an error's description. Only a silent renewal must not get a page.
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, a *attempt, refusal *oauthError) {
 	if refusal.status == http.StatusBadRequest { // other refusals have a generic text, and their cause is logged already
 		s.logRefusal(r, a.App, refusal.text)
 	}
-	if a.RedirectURI == "" {
+	tellsDate := refusal.status == http.StatusConflict && !a.prompts("none")
+	if a.RedirectURI == "" || tellsDate {
 		s.message(w, refusal.status, refusal.text)
 		return
 	}

@@ -33,6 +33,7 @@ func TestSignInRenewalAndLogoutFlowsSucceedAndBadRequestsAreRefused(t *testing.T
 	g.run("bad claims", badClaims)
 	g.run("tabs, and a gateway that dies", tabsAndGateways)
 	g.run("erased, blocked, restricted and held", signInAndRights)
+	g.run("somebody who awaits erasure", signInTellsTheDateOfAnErasure)
 	g.run("somebody who was imported", importedPersonSignsIn)
 	g.run("the habits of providers", providerQuirks)
 	g.run("what an application asks for", applicationRequests)
@@ -352,6 +353,22 @@ func signInAndRights(g *gatewayRig) {
 	g.equal("the same person after the erasure", ada.signIn().id.String() == id, false)
 	g.as("officer", "erase --block-source "+ada.id.String())
 	state("blocked", "401; missing; access_denied")
+}
+
+func signInTellsTheDateOfAnErasure(g *gatewayRig) {
+	ada := g.visitor("Ada").signIn()
+	id := ada.id.String()
+	var status struct {
+		EraseAt time.Time `json:"erase_at"`
+	}
+	must(g.T, json.Unmarshal([]byte(g.as("officer", "erase --schedule "+id)), &status))
+	got := ada.logIn(ada.authorize(""))
+	g.equal("the status", got.status, http.StatusConflict)
+	g.contains("the page", got.text, "will be erased on "+status.EraseAt.UTC().Format("2 January 2006"))
+	g.equal("the pseudonym in the page or the log", strings.Contains(got.text+g.log.String(), id), false)
+	g.equal("a silent renewal", ada.logIn(ada.authorize("prompt=none")).location.Query().Get("error"), "login_required")
+	g.contains("the erasure after the sign-ins", g.as("officer", "erase --cancel "+id), `"state":"cancelled"`)
+	g.equal("the pseudonym after the cancellation", ada.signIn().id, id)
 }
 
 func importedPersonSignsIn(g *gatewayRig) {
