@@ -21,28 +21,15 @@ type ErasureStatus struct {
 	// FilesReceipt is what [Client.FilesReceipt] returns. Only the output of `cloakroom erase --status` has it.
 	FilesReceipt json.RawMessage `json:"files_receipt,omitempty"`
 
-	// After a cancellation, these say that somebody else has taken over a unique value or a source during the delay.
-	// The person is back without that value, or without any source.
+	// After a cancellation, these say that the person is back without a unique value, or without any source, because
+	// somebody else has taken it.
 	ValueTaken   bool `json:"value_taken,omitempty"`
 	SourcesTaken bool `json:"sources_taken,omitempty"`
 	// Unknown says that the erasure is scheduled, but nobody is stored under the pseudonym.
 	// A memory-only cluster may have lost them.
 	Unknown bool `json:"unknown,omitempty"`
-	// SecondErased says after a cancellation that the person's login has created a second person, who is erased or awaits erasure.
-	// It is also set if somebody who has taken the person's unique value is erased. That may have been another customer.
-	SecondErased bool `json:"second_erased,omitempty"`
-	// ErasedFields names the fields whose values [Client.TakeBack] has erased or not moved, because they are older than a receipt.
-	ErasedFields []string `json:"erased_fields,omitempty"`
-	// ValueHolders has the people who have taken over a unique value, and TakenFrom those from whom [Client.TakeBack] has
-	// taken a login. Both have only pseudonyms in the domain of ID.
-	ValueHolders []cloakroom.Pseudonym `json:"value_holders,omitempty"`
-	TakenFrom    []cloakroom.Pseudonym `json:"taken_from,omitempty"`
-	// FormerHolders is the reverse of ValueHolders: the people from whom this person has taken over a unique value, such as a
-	// returning customer's first account. Only a caller with the action "rights" gets it.
-	FormerHolders []cloakroom.Pseudonym `json:"former_holders,omitempty"`
 
 	ScheduledAt    time.Time `json:"scheduled_at,omitzero"`     // set only by [Client.PendingErasures]
-	Replaced       bool      `json:"replaced,omitempty"`        // [Client.TakeBack] has scheduled this erasure, and the customer stays
 	BlockedSources *int      `json:"blocked_sources,omitempty"` // set only by [Client.ScheduleErasureAndBlock]
 }
 
@@ -65,23 +52,13 @@ func (c *Client) ErasureStatus(ctx context.Context, id cloakroom.Pseudonym, purp
 	return c.callErasure(ctx, "read erasure", http.MethodGet, subjectPath(id)+"/erasure", purpose)
 }
 
-// CancelErasure cancels a scheduled erasure, or returns [cloakroom.ErrErased] if it is too late. It needs the action
-// "rights". Calling it again is safe.
+// CancelErasure cancels a scheduled erasure, or returns [cloakroom.ErrErased] if it is too late. Calling it again is safe.
+//
+// Without the action "rights", it cancels only an erasure that no other principal than the caller's has asked for, and
+// otherwise returns [cloakroom.ErrDenied]. It then also returns [cloakroom.ErrConflict] if the person has lost a unique value.
 func (c *Client) CancelErasure(ctx context.Context, id cloakroom.Pseudonym) (ErasureStatus, error) {
 	defer c.invalidate(id)
 	return c.callErasure(ctx, "cancel erasure", http.MethodPost, subjectPath(id)+"/erasure/cancel", "")
-}
-
-// TakeBack is [Client.CancelErasure] that also gives the person the logins and unique values back that a second person has
-// taken, and schedules that person's erasure. If no login was taken, it changes nothing and returns [cloakroom.ErrNotFound]. It
-// also needs a grant for the issuer, and an approval unless one person runs the cluster.
-func (c *Client) TakeBack(ctx context.Context, id cloakroom.Pseudonym) (ErasureStatus, error) {
-	defer c.invalidate(id)
-	status, err := c.callErasure(ctx, "take back", http.MethodPost, subjectPath(id)+"/erasure/cancel?take_back=true", "")
-	for _, second := range status.TakenFrom {
-		c.invalidate(second)
-	}
-	return status, err
 }
 
 // PendingErasures lists the people of the caller's domains who await erasure. It needs the action "rights".

@@ -1,24 +1,19 @@
 package client_test
 
 import (
-	"fmt"
 	"slices"
 	"testing"
 
 	"cloakroom"
 )
 
-func TestScheduleErasureAndBlockAndTakeBackSendTheirQueryParameters(t *testing.T) {
+func TestScheduleErasureAndBlockSendsItsQueryParameter(t *testing.T) {
 	id, _ := cloakroom.ParsePseudonym([]byte(adaID))
-	c, sent := scripted(t, `{"id":"ADA","state":"scheduled","blocked_sources":0}`, `{"id":"ADA","state":"cancelled","taken_from":["BO"]}`)
+	c, sent := scripted(t, `{"id":"ADA","state":"scheduled","blocked_sources":0}`)
 	if got, err := c.ScheduleErasureAndBlock(t.Context(), id, "help"); err != nil || got.BlockedSources == nil || *got.BlockedSources != 0 {
 		t.Errorf("got %+v, %v; want a count of 0 blocked sources", got, err)
 	}
-	if got, err := c.TakeBack(t.Context(), id); err != nil || fmt.Sprint(got.TakenFrom) != "["+boID+"]" {
-		t.Errorf("got %+v, %v; want the second person", got, err)
-	}
-	path := "/v1/subjects/" + adaID + "/erasure"
-	if want := []string{path + "?block_source=true|help|||", path + "/cancel?take_back=true|care|||"}; !slices.Equal(sent(), want) {
+	if want := []string{"/v1/subjects/" + adaID + "/erasure?block_source=true|help|||"}; !slices.Equal(sent(), want) {
 		t.Errorf("got %q, want %q", sent(), want)
 	}
 }

@@ -25,6 +25,11 @@ type Problem struct {
 	Instance   string        `json:"instance"` // request id: the operator finds the cause under it
 	Faults     []Fault       `json:"faults"`   // what does not fit the schema, by position and field
 	RetryAfter time.Duration `json:"-"`        // 0: the server did not say
+
+	// EraseAt is set if a login fails with [cloakroom.ErrErased] because its person awaits erasure. ID is then their
+	// pseudonym for [Client.CancelErasure], or zero if they have none in the login's domain. The error's text never holds it.
+	EraseAt time.Time           `json:"erase_at,omitzero"`
+	ID      cloakroom.Pseudonym `json:"id,omitzero"`
 }
 
 // Fault is one reason why a deposit does not fit the schema.

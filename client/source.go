@@ -35,7 +35,8 @@ func (c *Client) Upsert(ctx context.Context, source Source, s Subject) (Deposite
 }
 
 // FindOrCreate is the call for a login. It is like [Client.Upsert], but it replaces no
-// value: a known person keeps the name that they chose.
+// value: a known person keeps the name that they chose. While the person awaits erasure, both calls fail with a [Problem]
+// that has EraseAt.
 func (c *Client) FindOrCreate(ctx context.Context, source Source, s Subject) (Deposited, error) {
 	return c.writeBySource(ctx, "find or create subject", http.MethodPost, source, s)
 }

@@ -63,10 +63,6 @@ type Deposited struct {
 	Index   string // opaque, for another client's Query.After
 	Created bool   // false: an existing subject was replaced or changed
 	Err     error  // one item of a batch failed: a *Problem
-
-	// SecondErased says after [Client.ReplaceSource] that the person in takeFrom is erased or awaits erasure. That erasure
-	// does not pass to this subject.
-	SecondErased bool
 }
 
 // Query says what to read and why.
@@ -296,8 +292,6 @@ func (c *Client) write(ctx context.Context, call *call) (Deposited, error) {
 	var wire struct {
 		ID      string `json:"id"`
 		Version string `json:"version"`
-
-		SecondErased bool `json:"second_erased"`
 	}
 	if err := decode(call.verb, answer.body, &wire); err != nil {
 		return Deposited{}, err
@@ -307,7 +301,6 @@ func (c *Client) write(ctx context.Context, call *call) (Deposited, error) {
 		return Deposited{}, fmt.Errorf("%s: %w", call.verb, errReply)
 	}
 	done := Deposited{ID: id, Version: wire.Version, Index: answer.header.Get(indexHeader), Created: answer.status == http.StatusCreated}
-	done.SecondErased = wire.SecondErased
 	c.recordWrite(done)
 	return done, nil
 }

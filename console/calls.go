@@ -28,7 +28,6 @@ type request struct {
 	Domains        []string
 	Text           string // an e-mail address, a marker or a receipt
 	BlockSource    bool
-	TakeBack       bool
 	IncludeHidden  bool
 	Flags          client.FlagChange
 	Seen           client.SeenQuery
@@ -109,9 +108,6 @@ var calls = map[string]call{
 		return c.ScheduleErasure(ctx, r.id, r.Purpose)
 	}},
 	"cancel-erase": {api: true, change: true, run: func(ctx context.Context, c *client.Client, r *request) (any, error) {
-		if r.TakeBack {
-			return c.TakeBack(ctx, r.id)
-		}
 		return c.CancelErasure(ctx, r.id)
 	}},
 	"erasure": onAPI(read(func(ctx context.Context, c *client.Client, r *request) (client.ErasureStatus, error) {

@@ -163,9 +163,9 @@ func TestAChangeGoesToTheNextNodeOnlyIfNothingWasDone(t *testing.T) {
 	}
 }
 
-func TestBlockSourceAndTakeBackAreSentOnlyIfTheirBoxIsChecked(t *testing.T) {
+func TestBlockSourceIsSentOnlyIfItsBoxIsChecked(t *testing.T) {
 	const id = "0b5c1f3e-8a4d-4e6f-9b2a-7c8d9e0f1a2b"
-	const status = `{"id":"` + id + `","state":"cancelled","second_erased":true,"taken_from":["00000000-0000-4000-8000-000000000002"]}`
+	const status = `{"id":"` + id + `","state":"scheduled"}`
 	var asked atomic.Value
 	p := start(t, func(w http.ResponseWriter, r *http.Request) {
 		asked.Store(r.URL.String())
@@ -174,8 +174,6 @@ func TestBlockSourceAndTakeBackAreSentOnlyIfTheirBoxIsChecked(t *testing.T) {
 	for _, c := range []struct{ call, option, want string }{
 		{"schedule-erase", `"blockSource":false`, "/erasure"},
 		{"schedule-erase", `"blockSource":true`, "/erasure?block_source=true"},
-		{"cancel-erase", `"takeBack":false`, "/erasure/cancel"},
-		{"cancel-erase", `"takeBack":true`, "/erasure/cancel?take_back=true"},
 	} {
 		_, answer := p.post("/calls/"+c.call, `{"id":"`+id+`",`+c.option+`}`)
 		if got := asked.Load(); got != "/v1/subjects/"+id+c.want || strings.TrimSpace(answer) != status {

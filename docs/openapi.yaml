@@ -137,6 +137,7 @@ paths:
         fields, and only the cluster can link them. 201 means that the pseudonym is new, even if the person is not.
         Every call accepts any of a subject's pseudonyms, if the grant covers that pseudonym's domain. Erasing one
         pseudonym erases the person under all. After an erasure, the person gets a new pseudonym.
+        While the person awaits erasure, the answer is 409 `erased` with `erase_at` and `id`, and nothing changes.
 
         The grant must cover the issuer and the domain, and the domain must exist. Otherwise the answer is 403.
         Issuer and subject are compared byte by byte. Only a keyed hash of them is stored.
@@ -196,6 +197,7 @@ paths:
         pseudonym is answered with 200, and keeps its version. The retention of the `last_write` fields in
         the body starts again. A known person who is new in
         this domain gets a pseudonym and those fields of the body that they lack.
+        While the person awaits erasure, the answer is 409 `erased` with `erase_at` and `id`, and nothing changes.
       parameters:
         - name: fill
           in: query
@@ -415,7 +417,7 @@ paths:
       parameters:
         - name: take_from
           in: query
-          description: "With `replace`, names the person from whom the source is taken. It must be that person's only source. Their restrictions and objections are copied."
+          description: "With `replace`, names the person from whom the source is taken. It must be that person's only source. Their restrictions and objections are copied. The call gets 409 if either person awaits erasure."
           schema: { $ref: "#/components/schemas/Pseudonym" }
         - name: replace
           in: query
@@ -733,16 +735,13 @@ paths:
       tags: [subjects]
       summary: "Cancel a scheduled erasure"
       description: |
-        Needs the action `rights`, and takes no body. The state is `cancelled`, or `none` if no erasure was scheduled.
+        Takes no body. The state is `cancelled`, or `none` if no erasure was scheduled.
         409 `erased` means that it is too late. After a 504, repeat the call.
+
+        With the action `rights`, the caller can cancel any erasure. With `schedule-erase` or `erase`, the call counts against the
+        change budget. It then gets 403 unless only the caller's principal has asked for the erasure, at level 11 or later, and
+        409 `conflict` if the subject has lost a unique value or a source.
       parameters:
-        - name: take_back
-          in: query
-          description: |
-            Also take the subject's sources and unique values back from the subjects that those sources have created since, and
-            schedule their erasure. Needs a grant for the issuer, and an approval unless one person runs the cluster.
-            If the subject has lost no source, the answer is 404, and nothing is changed.
-          schema: { type: boolean }
         - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Traceparent" }
@@ -1800,7 +1799,7 @@ components:
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     Conflict:
-      description: "The subject was erased (`erased`) or is under a legal hold (`held`), its source is blocked (`blocked`), another person has this value of a unique field (`value-taken`), the request conflicts with another write (`conflict`), or it waits for a second person (`approval-needed`)."
+      description: "The subject is erased or awaits erasure (`erased`), or is under a legal hold (`held`), its source is blocked (`blocked`), another person has this value of a unique field (`value-taken`), the request conflicts with another write (`conflict`), or it waits for a second person (`approval-needed`)."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
       content:
@@ -2062,7 +2061,7 @@ components:
             description: |
               The first of these states that applies. `stored`: the id has a person, who may be restricted, or expired and not yet wiped.
               `erased`: the id was erased. `blocked`: the source is blocked. `restricted`: the source belongs to a person
-              with a restriction or an objection. Otherwise `absent`, as is an id outside the grant's domains.
+              with a restriction, an objection or a scheduled erasure. Otherwise `absent`, as is an id outside the grant's domains.
     Batch:
       type: object
       additionalProperties: false
@@ -2097,7 +2096,6 @@ components:
       properties:
         id: { $ref: "#/components/schemas/Pseudonym" }
         version: { $ref: "#/components/schemas/Version" }
-        second_erased: { type: boolean, description: "After a tie with `take_from`: that subject is erased or awaits erasure. The erasure does not pass to this subject." }
     BatchResults:
       type: object
       additionalProperties: false
@@ -2407,14 +2405,8 @@ components:
         value_taken: { type: boolean, description: "After a cancellation: the subject lacks a unique value, which another subject has taken over." }
         sources_taken: { type: boolean, description: "After a cancellation: the subject has no source, because another subject has taken one over." }
         unknown: { type: boolean, description: "The erasure is scheduled, but nobody is stored under the pseudonym. A cluster of `up --memory-only` may have lost them." }
-        second_erased: { type: boolean, description: "After a cancellation: a source of the subject has created another subject, which is erased or awaits erasure. Or a subject that has taken a unique value during the delay is erased, and may have been another customer." }
-        value_holders: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "With `value_taken`: who has taken the value, if they have a pseudonym in the domain of `id`." }
-        former_holders: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Only with the action `rights`: the subjects whose `value_holders` would name this one. It omits those whose shard does not answer." }
-        erased_fields: { type: array, items: { type: string }, description: "After `take_back`: the fields of the grant whose values were erased or not moved, because the field was erased with a receipt on the other subject." }
-        taken_from: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "After `take_back`: the subjects that now await erasure instead, in the domain of `id`." }
         blocked_sources: { type: integer, description: "After `block_source`: how many sources are blocked." }
         scheduled_at: { type: string, format: date-time, description: "Only in the list of scheduled erasures." }
-        replaced: { type: boolean, description: "`take_back` has scheduled this erasure. The customer is still stored, as the subject that has got the source back." }
     Report:
       type: object
       required: [id, version, fields, made, state, form, about, withheld, flags, seen_by, gaps]
@@ -2915,6 +2907,8 @@ components:
         detail: { type: string, description: "What is wrong and where. It never quotes the request." }
         instance: { type: string, pattern: '^(/requests/)?[0-9a-f]{32}$', description: "The request id as a URI." }
         request: { type: string, pattern: '^[0-9a-f]{32}$', description: "The request id, as in the logs." }
+        erase_at: { type: string, format: date-time, description: "With `erased` from a login: the person awaits erasure, which is due at this time." }
+        id: { $ref: "#/components/schemas/Pseudonym", description: "With `erase_at`: the person's pseudonym in the login's domain, if they have one." }
         faults:
           type: array
           items:

@@ -314,19 +314,8 @@ export interface ErasureStatus {
   value_taken?: boolean;
   /** After a cancellation: somebody else has taken over a login, and this person now has none. */
   sources_taken?: boolean;
-  /** After a cancellation: the login has created a second person, who is erased or awaits erasure. */
-  second_erased?: boolean;
   /** The erasure is scheduled, but nobody is stored under the pseudonym: a memory-only cluster may have lost them. */
   unknown?: boolean;
-  /** With `value_taken`: who has taken the value, if they have a pseudonym in the domain of `id`. */
-  value_holders?: string[];
-  /** The reverse of `value_holders`, such as a returning customer's first account. It needs the action `rights`. */
-  former_holders?: string[];
-  /** After `takeBack`: the second people, who now await erasure, in the domain of `id`. Move their rows to `id`. */
-  taken_from?: string[];
-  erased_fields?: string[];
-  /** `takeBack` has scheduled this erasure, and the customer is still stored as the first person. */
-  replaced?: boolean;
   /** After `blockSource`: how many logins are blocked. */
   blocked_sources?: number;
 }
@@ -367,7 +356,12 @@ export class CloakroomError extends Error {
   field?: string | undefined;
   /** The text of a search is too short, or only punctuation. The code is "malformed". */
   tooShort?: boolean;
-  /** Present if `signUp` fails after its commit. With "value-taken" or "not-found", delete this person's row. */
+  /** With "erased" from a login: the person awaits erasure, which is due at this RFC 3339 time. */
+  eraseAt?: string | undefined;
+  /**
+   * Present if `signUp` fails after its commit. With "value-taken" or "not-found", delete this person's row.
+   * With `eraseAt`, it is the id for `cancelErasure`, if the person has one in the login's domain.
+   */
   readonly pseudonym?: string;
 }
 
@@ -442,13 +436,14 @@ export class Cloakroom {
   /** Returns the date of a scheduled erasure, or the receipt once the person is erased. */
   erasureStatus(id: string): Promise<ErasureStatus>;
   /**
-   * Cancels a scheduled erasure, or fails with "erased" if it is too late. It needs the action `rights`.
-   * With `takeBack`, the person also gets their login and unique values back from a second person, whose erasure is
-   * scheduled. That needs a grant for the issuer, and an approval unless one person runs the cluster. If no login was
-   * lost, it fails with "not-found" and changes nothing.
+   * Cancels a scheduled erasure, or fails with "erased" if it is too late. Without the action `rights`, it fails with
+   * "denied" unless only your principal has asked for the erasure, and with "conflict" if the person has lost a unique value.
    */
-  cancelErasure(id: string, options?: { takeBack?: boolean }): Promise<ErasureStatus>;
-  /** Returns the pseudonym for a login. It stores the fields only if the person is new. */
+  cancelErasure(id: string): Promise<ErasureStatus>;
+  /**
+   * Returns the pseudonym for a login. It stores the fields only if the person is new.
+   * While the person awaits erasure, it fails with "erased", and the error has `eraseAt` and `pseudonym`.
+   */
   findOrCreate<F>(
     source: Source,
     fields: FieldsToWrite<F>,

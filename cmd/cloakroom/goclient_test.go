@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -36,6 +38,33 @@ func TestGoClientReturnsAPartialPageAndListsIDsOverTheBudget(t *testing.T) {
 	page, err := c.ResolveText(t.Context(), []string{ada, bo}, byName)
 	if err != nil || page.Name(ada, "display_name", "Guest") != "Ada" || !slices.Equal(page.OverBudget, []string{bo}) || len(page.Missing) > 0 {
 		t.Errorf("got %+v, %v; want Ada, and Bo over the budget", page, err)
+	}
+}
+
+func TestGoClientsErrorForALoginDuringTheDelayLetsASiteKeepTheAccount(t *testing.T) {
+	t.Parallel()
+	c := clienttest.StartNode(t, clienttest.NodeConfig{Safe: true}).Client
+	source := client.Source{Issuer: "https://id.example", Subject: "kim"}
+	kim, err := c.FindOrCreate(t.Context(), source, named("Kim"))
+	must(t, err)
+	scheduled, err := c.ScheduleErasure(t.Context(), kim.ID, "")
+	must(t, err)
+
+	_, err = c.FindOrCreate(t.Context(), source, named("Kim"))
+	refusal, ok := errors.AsType[*client.Problem](err)
+	if !ok || !errors.Is(err, cloakroom.ErrErased) || !refusal.EraseAt.Equal(scheduled.EraseAt) || refusal.ID != kim.ID {
+		t.Fatalf("got %#v, want the date %v and Kim's pseudonym", refusal, scheduled.EraseAt)
+	}
+	var log strings.Builder
+	slog.New(slog.NewJSONHandler(&log, nil)).Error(fmt.Sprintf("%+v", err), "problem", refusal)
+	if strings.Contains(log.String(), kim.ID.String()) {
+		t.Errorf("a log has the pseudonym: %s", &log)
+	}
+
+	_, err = c.CancelErasure(t.Context(), refusal.ID)
+	must(t, err)
+	if again, err := c.FindOrCreate(t.Context(), source, named("Kim")); err != nil || again.ID != kim.ID {
+		t.Errorf("after the cancellation: got %v, %v; want Kim", again.ID, err)
 	}
 }
 

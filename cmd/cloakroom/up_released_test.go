@@ -204,9 +204,9 @@ func TestUpOpensTheFolderOfRelease060(t *testing.T) {
 	u.wantOutput(releasedLogin("cem"), "blocked")
 
 	ada := u.Shell("cat ada.id")
-	u.wantOutput("cloakroom erase --cancel --take-back "+ada+privacy, `"taken_from":["`+u.Shell("cat ada-second.id"))
+	u.wantOutput("cloakroom erase --cancel "+ada+privacy, `"sources_taken":true`)
 	u.resolves(ada, "")
-	u.wantOutput(releasedLogin("ada"), ada)
+	u.wantOutput(releasedLogin("ada"), u.Shell("cat ada-second.id"))
 }
 
 // The oldest backup is from before a restore, and the newest from after that restore and one further start.

@@ -1,7 +1,7 @@
 // One person in the view "Privacy": who has read them, their flags, and what staff can do.
 
 /** @import { AuditedCall, Cancellation, Content, Coverage, Flags, Holder, Loaded, Readers } from "./types.js" */
-import { CallError, call, kindOf } from "./api.js";
+import { call, kindOf } from "./api.js";
 import { confirm, typeToConfirm } from "./dialog.js";
 import { html } from "./markup.js";
 import {
@@ -86,18 +86,12 @@ function flagsOf(flags) {
 }
 
 /** @param {Cancellation} cancellation */
-function lossesOf({ taken_from, second_erased, sources_taken, value_taken, value_holders }) {
-  const codes = (/** @type {string[]} */ ids) => ids.map((id) => html` <code>${id}</code>`);
-  const lines = [
-    taken_from &&
-      html`The login is taken back from a second person, who now awaits erasure:${codes(taken_from)}. Give both pseudonyms to the application's team, so that they can move the second person's rows to this one.`,
-    second_erased
-      ? "A second person has taken this person's login or unique value, and that second person is erased or awaits erasure. Whoever took a value may have been another customer. If the customer has asked for that, schedule this erasure again."
-      : sources_taken && "This person has no login, because it has gone to a second person. You can take it back.",
-    value_taken &&
-      html`This person lacks a unique value, which somebody else has taken over${value_holders && [":", codes(value_holders)]}.`,
-  ];
-  return lines.filter(Boolean).map((line) => html`<p class="banner" role="status">${line}</p>`);
+function lossesOf({ sources_taken, value_taken }) {
+  if (!sources_taken && !value_taken) return "";
+  return html`<p class="banner" role="status">
+    ${value_taken ? "This person lacks a unique value, which somebody else has taken." : ""}
+    ${sources_taken ? "This person has no login, because it has gone to somebody else." : ""}
+    The customer may have signed up again. Unless they want this account back, schedule its erasure again.</p>`;
 }
 
 /** @param {Person} person */
@@ -210,8 +204,6 @@ function actionsOf(person, purposes) {
     list.push(button(flags.hold ? "Lift hold" : "Place hold", () => hold(officer, person, !flags.hold)));
   }
   if (officer && person.eraseAt) list.push(button("Cancel erasure", () => cancelErasure(officer, person)));
-  // Only a cancellation tells whether a login was lost, so the button is there for everybody.
-  if (officer && flags && !person.eraseAt) list.push(button("Take login back", () => cancelErasure(officer, person)));
   if (eraser && !person.eraseAt) list.push(button("Schedule erasure", () => scheduleErasure(eraser, person)));
   if (eraser && holder("erase")) list.push(button("Erase", () => erase(eraser, person), { style: "danger" }));
   return html`<div class="actions start">${list}</div>
@@ -384,50 +376,23 @@ function scheduleErasure(holder, person) {
   });
 }
 
-const SECOND_ACCOUNT =
-  "If the customer has logged in since asking for erasure, this is their second account. Get the first pseudonym from your application.";
-
-/** The node's own text calls the approver "a second person", which means somebody else in this dialog. */
-const NEEDS_APPROVAL = {
-  text: "Nothing was changed yet, because taking a login back needs an approval.",
-  hint: "An access manager finds your request in their console, under Access. Once they have approved it, repeat this within 24 hours.",
-};
-
 /**
- * Cancels a person's erasure. For a person who awaits none, it only takes their login back.
  * @param {Holder} holder
  * @param {Person} person
  */
 function cancelErasure(holder, person) {
-  const scheduled = Boolean(person.eraseAt);
   confirm({
-    title: scheduled ? "Keep this person?" : "Take this person's login back?",
-    verb: scheduled ? "Keep the person" : "Take back",
+    title: "Keep this person?",
+    verb: "Keep the person",
     api: true,
     holder,
-    body: html`${
-      scheduled
-        ? html`<p>Readers find the person again. Do this only if they have asked for it, or the erasure was a mistake.</p>
-          <label class="check"><input type="checkbox" name="takeBack">Also take their login back</label>`
-        : html`<input type="hidden" name="takeBack" value="on">`
-    }<p>Somebody who logs in while they await erasure is stored as a second person. Taking the login back returns it and the unique values
-      to this person, and <b>schedules the erasure of the second</b>, whose other values are not copied. That needs an approval, unless one person runs the cluster.</p>`,
-    command: ({ takeBack }) => ["erase", "--cancel", person.id, ...(takeBack ? ["--take-back"] : [])],
-    async run({ takeBack }) {
-      try {
-        person.cancelled = await call("cancel-erase", { as: holder.as, id: person.id, takeBack: Boolean(takeBack) });
-      } catch (error) {
-        if (kindOf(error) === "approval-needed") throw new CallError(NEEDS_APPROVAL);
-        if (!takeBack || kindOf(error) !== "not-found") throw error;
-        // The usual advice for "not-found" is about a mistyped pseudonym.
-        const hint = scheduled ? "To keep the person, clear the checkbox and confirm again." : SECOND_ACCOUNT;
-        throw new CallError({ text: /** @type {Error} */ (error).message, hint });
-      }
+    body: html`<p>Readers find the person again. Do this only if they have asked for it, or the erasure was a mistake.</p>`,
+    command: () => ["erase", "--cancel", person.id],
+    async run() {
+      person.cancelled = await call("cancel-erase", { as: holder.as, id: person.id });
       person.eraseAt = undefined;
-      // The person gets the restrictions and objections of the second.
-      if (takeBack) await load(person.flags, "flags", { as: holder.as, id: person.id });
       loadReaders(person);
-      return takeBack ? "The person is back, and has their login again." : "The person is back.";
+      return "The person is back.";
     },
   });
 }

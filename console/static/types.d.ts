@@ -190,9 +190,6 @@ export interface Flags {
 export interface Cancellation {
   value_taken?: boolean;
   sources_taken?: boolean;
-  second_erased?: boolean;
-  value_holders?: string[];
-  taken_from?: string[];
 }
 
 export interface Coverage {

@@ -229,13 +229,10 @@ class Cloakroom {
     return (await this.#write({ method: "GET", path: `${pathOf(id)}/erasure` })).body;
   }
 
-  /** @type {api.Cloakroom["cancelErasure"]} */
+  /** @type {(id: string, options?: unknown) => Promise<api.ErasureStatus>} */
   async cancelErasure(id, options) {
     checkOptions("cancelErasure", options);
-    const path = `${pathOf(id)}/erasure/cancel${options?.takeBack ? "?take_back=true" : ""}`;
-    const { body } = await this.#write({ method: "POST", path }, checkId(id));
-    for (const second of body.taken_from ?? []) this.#shared.cache?.forget(second);
-    return body;
+    return (await this.#write({ method: "POST", path: `${pathOf(id)}/erasure/cancel` }, checkId(id))).body;
   }
 
   /** @type {api.Cloakroom["findOrCreate"]} */

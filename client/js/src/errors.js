@@ -15,6 +15,8 @@ class CloakroomError extends Error {
   tooShort = false;
   /** @type {string | undefined} */
   field;
+  /** @type {string | undefined} */
+  eraseAt;
 
   /**
    * Also accepts the errors of another copy of this module, which a shared client throws after hot reloading.
@@ -66,7 +68,7 @@ function problem(response, body, address) {
   const faults = body.faults ?? [];
   const reasons = faults.slice(0, 3).map(({ field, reason }) => (field ? `${field} ${reason}` : reason));
   if (code === "no-route") reasons.push(`the client's address is ${address}`);
-  return new CloakroomError(code, [body.title, body.detail, reasons.join("; ")].filter(Boolean).join(": "), {
+  const error = new CloakroomError(code, [body.title, body.detail, reasons.join("; ")].filter(Boolean).join(": "), {
     status,
     outcomeUnknown: status >= 500 && status !== 503,
     retryAfter: retryAfter(response),
@@ -75,7 +77,11 @@ function problem(response, body, address) {
     // An empty text gets no fault.
     tooShort: faults.some(({ reason }) => reason === "too short") || /contains is empty/.test(body.detail),
     field: faults[0]?.field ?? /the field (\S+) is unique/.exec(body.detail)?.[1],
+    eraseAt: body.erase_at,
   });
+  // The pseudonym is not enumerable, so that logs leave it out.
+  if (body.id) Object.defineProperty(error, "pseudonym", { value: body.id });
+  return error;
 }
 
 /** @param {Pick<import("node:http").IncomingMessage, "statusCode" | "headers">} response */

@@ -33,7 +33,7 @@ const KNOWN = {
   erase: [],
   scheduleErasure: ["blockSource"],
   erasureStatus: [],
-  cancelErasure: ["takeBack"],
+  cancelErasure: [],
   findOrCreate: [...WRITE, "domain"],
   lookUp: ["domain"],
   tieSource: [],

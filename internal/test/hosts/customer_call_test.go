@@ -27,8 +27,7 @@ func TestIntegrationTheGuideToACustomersRightsRequestWorksAsWritten(t *testing.T
 		"cloakroom erase $ID >receipt\n" + block(4) +
 		"hint=$(cloakroom erase --status <receipt 2>&1 | grep -o 'jq [^`]*')\necho hint: $(eval \"$hint\" <receipt)\n" +
 		"cloakroom audit query --subject $ID --token-file cloakroom-data/auditor.token")
-	for _, want := range []string{"add --include-hidden", "is: objected", `"cancelled"`, "nothing was cancelled", "is: erasure-scheduled", "valid: " + id, "receipt about files", "hint: " + id, "search-hidden",
-		"unique value from " + strings.TrimSpace(id)} {
+	for _, want := range []string{"add --include-hidden", "is: objected", `"cancelled"`, "nothing was cancelled", "is: erasure-scheduled", "valid: " + id, "receipt about files", "hint: " + id, "search-hidden"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %q in %s", want, got)
 		}

@@ -58,7 +58,13 @@ async function api(role, method, path, body) {
 const field = (name, type, more) => ({ name, type, purposes: ["display", "support"], max_retention: "2y", ...more });
 place.write(
   "schema.json",
-  JSON.stringify({ fields: [field("display_name", "text"), field("email", "email", { search: "exact" })] }),
+  JSON.stringify({
+    fields: [
+      field("display_name", "text"),
+      field("email", "email", { search: "exact" }),
+      field("handle", "text", { unique: true }),
+    ],
+  }),
 );
 await configure("n1");
 await place.run("node init --config n1.yaml --print-secrets --out init --schema schema.json");
@@ -292,24 +298,18 @@ test("a report under a narrow grant says what is withheld and masked", async (t)
   assert.match(await saved(page, "Download"), /only a part of each value.*does not cover these fields: email/s);
 });
 
-test("an officer blocks a login during the delay, and takes a login back", async (t) => {
+test("an officer blocks a login during the delay, and is warned of a lost value", async (t) => {
   const logIn = (subject) =>
     api("shop", "POST", "subjects/by-source", {
       issuer: "https://id.example",
       subject,
       fields: { display_name: "Kim" },
     });
-  const schedule = (id) => api("officer", "POST", `subjects/${id}/erasure`);
   const page = await open(t, "auditor", "officer");
   const find = async (id) => {
     await type(page, "E-mail address, pseudonym or marker", id);
     await press(page, "Find");
     await page.locator(".pseudonym").getByText(id).waitFor();
-  };
-  const approve = async () => {
-    await sees(page, "An access manager finds your request");
-    const { approvals } = JSON.parse(await as("access-1", "approvals list --json"));
-    await as("access-1", `approvals approve ${approvals.find((a) => a.by === "officer" && !a.approved_by).hash}`);
   };
   await press(page, "Privacy", "link");
 
@@ -323,51 +323,22 @@ test("an officer blocks a login during the delay, and takes a login back", async
   await sees(page, "Their logins are blocked");
   assert.equal((await logIn("kim")).type, "/problems/blocked");
   await press(page, "Cancel erasure");
-  await press(page, "Also take their login back", "checkbox");
-  await sees(page, `cloakroom erase --cancel ${id} --take-back`);
-  await press(page, "Keep the person");
-  await sees(page, "The person has lost no login");
-  await sees(page, "clear the checkbox");
-  await checkLooks(page, "nothing-to-take-back");
-  await press(page, "Also take their login back", "checkbox");
+  await sees(page, `cloakroom erase --cancel ${id}`);
   await press(page, "Keep the person");
   await sees(page, "The person is back.");
+  assert.doesNotMatch(await page.content(), /may have signed up again/);
   assert.equal((await logIn("kim")).id, id);
 
-  // The login is taken back after the cancellation, on a page that knows nothing of it.
-  await schedule(id);
-  const second = await logIn("kim");
-  await api("officer", "PATCH", `subjects/${second.id}/flags`, { restrictions: { support: true } });
-  await find(id);
-  await press(page, "Cancel erasure");
-  await press(page, "Keep the person");
-  await sees(page, "This person has no login");
-  await page.reload();
-  await find(id);
-  await press(page, "Take login back");
-  await press(page, "Take back");
-  await approve();
-  await checkLooks(page, "take-back-approval");
-  assert.ok(!(await page.content()).includes(second.id));
-  await press(page, "Take back");
-  await sees(page, `now awaits erasure: ${second.id}`);
-  await sees(page, "restricted for support");
-  await checkLooks(page, "taken-back");
-  assert.equal((await api("officer", "GET", `subjects/${second.id}/erasure`)).state, "scheduled");
-
-  // A customer has left through the second person.
-  const lee = await logIn("lee");
-  await schedule(lee.id);
-  await schedule((await logIn("lee")).id);
+  const signUp = () => api("shop", "POST", "subjects", { fields: { display_name: "Lee", handle: "lee" } });
+  const lee = await signUp();
+  await api("officer", "POST", `subjects/${lee.id}/erasure`);
+  assert.equal((await signUp()).status, 201);
   await find(lee.id);
   await press(page, "Cancel erasure");
-  await press(page, "Also take their login back", "checkbox");
   await press(page, "Keep the person");
-  await sees(page, "the customer may want to be erased");
-  await press(page, "Also take their login back", "checkbox");
-  await press(page, "Keep the person");
-  await sees(page, "If the customer has asked for that, schedule this erasure again");
-  await checkLooks(page, "second-erased");
+  await sees(page, "This person lacks a unique value");
+  await sees(page, "The customer may have signed up again");
+  await checkLooks(page, "value-taken");
   assert.deepEqual(complaints(page), []);
 });
 

@@ -495,24 +495,14 @@ class Cloakroom:
         """Return the "state" of a person's erasure: "none", "scheduled" with "erase_at", or "erased" with "receipt"."""
         return self._send(Call("GET", f"{_path(id)}/erasure", self._headers(), expect="state")).body
 
-    def cancel_erasure(self, id: str | UUID, *, take_back: bool = False) -> dict[str, Any]:
-        """Cancel a scheduled erasure, or raise "erased" if it is too late. It needs the action `rights`.
+    def cancel_erasure(self, id: str | UUID) -> dict[str, Any]:
+        """Cancel a scheduled erasure, or raise "erased" if it is too late.
 
-        "value_taken" and "sources_taken" say that a unique value or a login has gone to somebody else meanwhile.
-        "value_holders" lists who has the value. "second_erased" says that the login has created a second person, who is
-        erased or awaits erasure, or that whoever took the value is erased. That may have been another customer.
-
-        With `take_back`, the person also gets their login and unique values back from the second people, whose erasure
-        is scheduled, and whom "taken_from" lists. That needs a grant for the issuer, and an approval unless one person
-        runs the cluster. If no login was lost, raise "not-found" and change nothing.
+        Without the action `rights`, raise "denied" unless only your principal has asked for the erasure, and "conflict"
+        if the person has lost a unique value. With it, "value_taken" and "sources_taken" report such a loss.
         """
-        query = "?take_back=true" if take_back else ""
-        call = Call("POST", f"{_path(id)}/erasure/cancel{query}", self._headers(), expect="state")
-        status = self._send(call, changes=str(id)).body
-        if cache := self._session.cache:
-            for second in status.get("taken_from", []):
-                cache.forget(second)
-        return status
+        call = Call("POST", f"{_path(id)}/erasure/cancel", self._headers(), expect="state")
+        return self._send(call, changes=str(id)).body
 
     def find_or_create(
         self,

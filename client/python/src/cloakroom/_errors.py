@@ -38,7 +38,12 @@ class CloakroomError(Exception):
     faults: Sequence[Mapping[str, str]] = ()
     """The `field` and `reason` of each value that does not fit the schema, or cannot be sealed or opened."""
     pseudonym: Pseudonym | None = field(default=None, repr=False)
-    """The pseudonym of a sign-up that failed after its row was committed."""
+    """The pseudonym of a sign-up that failed after its row was committed.
+
+    With `erase_at`, it is the id for `cancel_erasure`, if the person has one in the login's domain.
+    """
+    erase_at: str | None = None
+    """With "erased" from a login: the person awaits erasure, which is due at this RFC 3339 time."""
 
     @property
     def too_short(self) -> bool:
@@ -99,6 +104,8 @@ def problem(status: int, retry_after: float, body: Mapping[str, Any], address: s
         retry_after=retry_after,
         instance=body.get("instance"),
         faults=faults,
+        pseudonym=Pseudonym(body["id"]) if "id" in body else None,
+        erase_at=body.get("erase_at"),
     )
 
 

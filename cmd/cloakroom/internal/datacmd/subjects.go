@@ -165,7 +165,7 @@ func runDeposit(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 	if errors.Is(err, client.ErrNoContext) {
 		return cli.Usagef("with --issuer, a sealed field needs --context: a text that names the person and that readers know")
 	} else if err != nil {
-		return err
+		return withErasureHint(err)
 	}
 	if env.JSON {
 		err = cli.PrintJSON(env.Out, map[string]any{"id": done.ID.String(), "version": done.Version, "created": done.Created, "index": done.Index})
@@ -176,6 +176,20 @@ func runDeposit(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 		return fmt.Errorf("the person is stored as %s, but that could not be printed: %w", done.ID, err)
 	}
 	return nil
+}
+
+// withErasureHint adds the date and the way back to the error of a login whose person awaits erasure.
+func withErasureHint(err error) error {
+	refusal, ok := errors.AsType[*client.Problem](err)
+	if !ok || refusal.EraseAt.IsZero() {
+		return err
+	}
+	id := "ID"
+	if refusal.ID != (cloakroom.Pseudonym{}) {
+		id = refusal.ID.String()
+	}
+	return cli.WithHint(err, fmt.Sprintf("Nothing was stored, because this login's person will be erased after %s. If they want to stay, run `cloakroom erase --cancel %s`.",
+		refusal.EraseAt.UTC().Format(time.RFC3339), id))
 }
 
 // queryFlags adds the flags of a read to c.

@@ -21,7 +21,7 @@ import (
 // eraseFlags are the flags of `erase`.
 type eraseFlags struct {
 	client.Erasure
-	yes, schedule, cancel, status, pending, takeBack bool
+	yes, schedule, cancel, status, pending bool
 }
 
 func eraseCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -41,15 +41,12 @@ With --schedule it hides the people at once, and the cluster erases them after y
 grant's erase delay. Until then, --cancel brings them back and lifts the blocks of
 --block-source. --status shows the date, and later both receipts. --pending lists
 everybody who awaits erasure. These four flags print one line of JSON for each person,
-which --cancel and --status also read. --cancel and --pending need the action rights.
-To undo a script's erasures, use 'backup revert', which keeps those that customers
-have asked for.
+which --cancel and --status also read. To undo a script's erasures, use 'backup revert',
+which keeps those that customers have asked for.
 
-Somebody who logs in during the delay is stored as a second person. With --take-back,
---cancel gives the login and the unique values back to the first person, schedules the
-erasure of the second, and names them in taken_from. That needs a grant for the issuer,
-and an approval unless one person runs the cluster. If none of the people has lost a
-login, nothing is changed.`,
+--pending needs the action rights. So does --cancel, unless only your own principal has
+asked for the erasure, and nobody has taken a unique value from the person since. If
+somebody has, --cancel warns, because the customer may have signed up again.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.check(c.Flags().Changed("field"), args); err != nil {
 				return err
@@ -63,7 +60,6 @@ login, nothing is changed.`,
 	c.Flags().StringVar(&f.Purpose, "purpose", "", "purpose, if your grant needs one")
 	c.Flags().BoolVar(&f.schedule, "schedule", false, "hide the people now, and erase them after your grant's erase delay")
 	c.Flags().BoolVar(&f.cancel, "cancel", false, "cancel their scheduled erasures")
-	c.Flags().BoolVar(&f.takeBack, "take-back", false, "with --cancel: take their logins back from the second people whom those have created")
 	c.Flags().BoolVar(&f.status, "status", false, "show when they will be erased, or their receipts")
 	c.Flags().BoolVar(&f.pending, "pending", false, "list everybody who awaits erasure")
 	return c
@@ -76,8 +72,6 @@ func (f *eraseFlags) check(hasField bool, args []string) error {
 		return cli.Usagef("give only one of --schedule, --cancel, --status, --pending, --field and --block-source, or --schedule with --block-source")
 	case hasField && (len(f.Fields) == 0 || f.BlockSource):
 		return cli.Usagef("--field needs the name of a field, and does not go with --block-source")
-	case f.takeBack && !f.cancel:
-		return cli.Usagef("--take-back needs --cancel")
 	case f.pending && len(args) > 0:
 		return cli.Usagef("--pending takes no ids: use --status for those")
 	}
@@ -101,7 +95,7 @@ func (f *eraseFlags) run(ctx context.Context, env *cli.Env, dialer *connect.Dial
 		if !f.cancel && !f.status {
 			return list, nil
 		}
-		return idsOfErasures(env.Err, list, f.cancel)
+		return idsOfErasures(list)
 	})
 	if err != nil {
 		return err
@@ -120,8 +114,6 @@ func (f *eraseFlags) run(ctx context.Context, env *cli.Env, dialer *connect.Dial
 			return withPurpose("scheduled", server.ScheduleErasureAndBlock)
 		case f.schedule:
 			return withPurpose("scheduled", server.ScheduleErasure)
-		case f.takeBack:
-			return takeBack(ctx, env, server, ids)
 		case f.cancel:
 			return cancel(ctx, env, server, ids)
 		case f.status:

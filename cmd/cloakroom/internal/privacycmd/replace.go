@@ -43,15 +43,10 @@ except in a single-person cluster. Repeating it is safe.`,
 				return cli.Usagef("name the new source with --issuer and --subject-file")
 			}
 			return dialer.WithAPI(func(server *client.Client) error {
-				done, err := server.ReplaceSource(c.Context(), id, second, *source, purpose)
-				if err != nil {
+				if _, err := server.ReplaceSource(c.Context(), id, second, *source, purpose); err != nil {
 					return err
 				}
-				if done.SecondErased {
-					fmt.Fprintf(env.Err, "warning: %s is erased or awaits erasure, but %s stays. "+
-						"If the customer has asked to be erased, run 'cloakroom erase --schedule %[2]s'\n", second, id)
-				}
-				_, err = fmt.Fprintf(env.Out, "The new login finds %s.\n", id.Marker())
+				_, err := fmt.Fprintf(env.Out, "The new login finds %s.\n", id.Marker())
 				return err
 			})
 		},
