@@ -417,7 +417,7 @@ paths:
       parameters:
         - name: take_from
           in: query
-          description: "With `replace`, names the person from whom the source is taken. It must be that person's only source. Their restrictions and objections are copied. The call gets 409 if either person awaits erasure."
+          description: "With `replace`, names the person from whom the source is taken. It must be that person's only source. Their restrictions and objections are copied. The call gets 409 if either person awaits erasure, or if a field was erased with a receipt on that person and not since then on this one."
           schema: { $ref: "#/components/schemas/Pseudonym" }
         - name: replace
           in: query
