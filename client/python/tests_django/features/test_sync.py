@@ -1,6 +1,7 @@
 """The database and the node after a restore, a copy or an expiry."""
 
 import io
+import tempfile
 from unittest import mock
 
 from django.core import checks
@@ -31,6 +32,18 @@ class Sync(OwnNode, TransactionTestCase):
             self.assertRegex(sync(), f"^{lost.pseudonym} has no row.*\n1 rows or people")
             self.assertEqual([sync("--without-rows", "ignore"), sync("--without-rows", "erase"), sync()], ["ok"] * 3)
         self.assertEqual((customer("lost").email, fresh(kept).username), ("lost@example.org", "kept"))
+
+    def test_a_cancellation_names_the_customer_whose_address_was_taken(self):
+        ada, bob = customer("ada"), customer("bob")
+        for row in ada, bob:
+            self.node.client.schedule_erasure(row.pseudonym)
+        customer("again", email="ada@example.org")
+        with tempfile.NamedTemporaryFile("w") as token:
+            print(self.node.token, file=token, flush=True)
+            said = sync("--cancel-erasures", token.name)
+        self.assertEqual(said.count("the person is back"), 2)
+        self.assertIn(f"Customer {ada.pk}: the person lost a unique value", said)
+        self.assertIn("1 rows or people need attention", said)
 
     def test_an_erasure_that_cannot_look_for_anybody_fails(self) -> None:
         customer("ada")

@@ -31,7 +31,6 @@ _MISSING = {
     "erasure-scheduled": "will be erased: bring them back with --cancel-erasures, or delete the row",
 }
 _LOST = "is erased, has expired or was lost in a restore: keep the pseudonym, under which a backup can bring them back"
-_LOST_VALUE = " without a unique value: if the customer has signed up again, delete one of the two rows"
 _NEEDS_SEARCH = "Finding people without a row takes a field with search: partial, and schema-read."
 _CANNOT_CHECK = "denied", "purpose", "budget"  # a narrow token
 
@@ -139,8 +138,8 @@ class Command(BaseCommand):
         for batch in self._batches(model):
             for person, state in states(batch if self.officer else ()).items():
                 if state == "erasure-scheduled":
-                    lost = _LOST_VALUE if self.officer.cancel_erasure(person).get("value_taken") else ""
-                    self.stdout.write(f"{model._meta.label} {batch[person]}: the person is back{lost}")
+                    self.officer.cancel_erasure(person)
+                    self.stdout.write(f"{model._meta.label} {batch[person]}: the person is back")
             result = client().claim_all(batch)
             check_answered(result.unavailable)
             missing = dict.fromkeys(with_rows(self.db, result.missing), "")  # some were just deleted
