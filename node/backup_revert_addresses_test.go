@@ -1,8 +1,14 @@
 package node_test
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"time"
+
+	"cloakroom"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node"
 )
 
 func TestARevertGivesAnEmailWithTwoOwnersInBackupsToTheActiveOne(t *testing.T) {
@@ -20,9 +26,7 @@ func TestARevertGivesAnEmailWithTwoOwnersInBackupsToTheActiveOne(t *testing.T) {
 			b.patch(returned, undefined)
 		})
 		b.sendAll(append(backups, b.backup)...)
-		for _, b.order.DryRun = range []bool{true, false} {
-			b.wantResults(map[deposited]string{left: "display_name value-taken", returned: "display_name email"})
-		}
+		b.wantResults(map[deposited]string{left: "display_name value-taken", returned: "display_name email"})
 		b.wantValues(map[deposited]string{returned: "p p"})
 	})
 }
@@ -40,6 +44,9 @@ func TestARevertTakesAnEmailBackFromAListedPersonWhoAwaitsErasure(t *testing.T) 
 		b.scheduleErasure(left)
 		b.wantResults(map[deposited]string{owner: "display_name email", left: "not-in-backup"})
 		b.wantValues(map[deposited]string{owner: "o o"})
+		if !b.cancelErasure(left).ValueTaken {
+			t.Error("the person who has lost the address is not marked")
+		}
 	})
 }
 
@@ -60,5 +67,32 @@ func TestARevertSkipsOnlyTheFieldThatWasDamagedBeforeEveryBackup(t *testing.T) {
 		b.sendAll(b.backup)
 		b.wantResults(map[deposited]string{p: "email not-in-backup"})
 		b.wantValues(map[deposited]string{p: "undefined p"})
+	})
+}
+
+func TestARevertWithoutAnApprovalConfirmsNoGuess(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		unique := func(cfg *node.InitConfig) { cfg.Schema = with(devConfig(), withUniqueEmail).Schema }
+		b := &revertCluster{testCluster: newCluster(t, options{disk: "continuous", custodians: true, init: unique, config: withAuditFile(t)})}
+		as := b.createWithApprovals(2, sysapi.Grant{Name: "site", Actions: []string{"deposit", "update"}, AllFields: true})
+		await(t, "the unique field takes values", func() bool { return b.call("POST", "/v1/subjects", ada, as...).status == 201 })
+		d := b.deposit(withEmail("old@example.org"), as...)
+		b.save()
+		b.damage("site", func() { b.callSubject("PATCH", d, "", withEmail("new@example.org"), as...).want(t, 200, "") })
+
+		var refusal error
+		for _, guess := range []string{"wrong@example.org", "old@example.org"} {
+			b.deposit(withEmail(guess), as...)
+			b.order.DryRun = true
+			b.wantResults(map[deposited]string{d: "email"})
+			b.order.DryRun = false
+			b.order.People[0].Last = b.tick() // a new request
+			_, refusal = b.revert(b.backup.data)
+			if !errors.Is(refusal, cloakroom.ErrApproval) || !strings.Contains(refusal.Error(), "1 listed, 1 reverted") {
+				t.Fatalf("after the guess %s: got %v, want a request that counts one person as reverted", guess, refusal)
+			}
+		}
+		b.approveRefused(refusal.Error())
+		b.wantResults(map[deposited]string{d: "value-taken"})
 	})
 }

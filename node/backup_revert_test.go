@@ -178,8 +178,12 @@ func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 		events := subscribe(t, b.clientWith(allToken, nil), "")
 		events.waitCaughtUp()
 		for _, b.order.DryRun = range []bool{true, false} {
+			ofTaken := "display_name value-taken"
+			if b.order.DryRun {
+				ofTaken = "display_name email"
+			}
 			b.wantResults(map[deposited]string{plain: "display_name email", before: "email changed-before", since: "email changed-since",
-				erased: "erased", field: "display_name erased", held: "held", x: "display_name email", y: "email", taken: "display_name value-taken",
+				erased: "erased", field: "display_name erased", held: "held", x: "display_name email", y: "email", taken: ofTaken,
 				slow: "display_name email phone passport diagnosis", restricted: "display_name email", shop: "display_name", login2: "changed-since", newer: "not-in-backup"})
 		}
 		b.wantValues(map[deposited]string{plain: "p p", before: "undefined b", since: "edited s", x: "x x", y: "y y", taken: "t <nil>",
@@ -203,22 +207,6 @@ func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 
 		awaitSlowly(t, "the old key is retired", func() bool { takeBackup(t, b.node, full); return hasOnlyEpoch(b.node, 2) })
 		b.wantRefusal(b.backup.data, "retired")
-	})
-}
-
-func TestARevertTakesAnAddressBackFromASecondPerson(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := startRevertCluster(t, 1)
-		first := b.person("p")
-		b.save()
-		b.damage("delayed", func() { b.scheduleErasure(first, asDelayed...) })
-		second := b.person("p")
-		b.wantResults(map[deposited]string{first: "value-taken cancelled"})
-		b.wantResults(map[deposited]string{first: "value-taken"})
-		b.scheduleErasure(second)
-		b.wantResults(map[deposited]string{first: "email"})
-		b.cancelErasure(second)
-		b.wantValues(map[deposited]string{first: "p p", second: "p <nil>"})
 	})
 }
 

@@ -36,6 +36,9 @@ const (
 	Expired ChangeKind = 3
 	// Created: the pseudonym is new, so no reader can have cached its values.
 	Created ChangeKind = 4
+	// Taken: the subject, which is provisional or awaits erasure, has lost a unique value to another one. Subscribers must
+	// not learn of it, because the writer could then tell whose value it has guessed.
+	Taken ChangeKind = 5
 )
 
 // keptChanges is the largest capacity of Machine.changes that is kept for the next entry.
@@ -52,6 +55,8 @@ func (m *Machine) recordChanges(c *command.Command, b *priorState, d *decision) 
 	switch {
 	case d.keepRecord && d.after.Erased:
 		change.Kind = Erased
+	case d.keepRecord && takesValue(c):
+		change.Kind = Taken
 	case c.Kind == command.Touch && expired(&d.after, m.seconds()):
 	case d.keepRecord:
 		if b.exists && b.subject.Domain != d.after.Domain {
@@ -80,6 +85,14 @@ func (m *Machine) recordChanges(c *command.Command, b *priorState, d *decision) 
 			m.changes = append(m.changes, Change{Subject: l.Token, Domain: l.Domain, Kind: Created})
 		}
 	}
+}
+
+// takesValue reports whether c removes a unique value so that another subject can have it.
+func takesValue(c *command.Command) bool {
+	if c.Kind == command.Release {
+		return len(c.Fields) > 0
+	}
+	return c.Kind == command.Expire && c.Provisional
 }
 
 // AwaitEntry returns once the watcher has been notified of every change that was readable at the call.

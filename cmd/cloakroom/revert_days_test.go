@@ -218,39 +218,38 @@ func toFields(v values) client.Fields {
 	return fields
 }
 
-// read returns the values of those accounts that the node serves.
-func (d *day) read(accounts ...*account) map[*account]values {
+// read returns the values of those customers whom the node serves.
+func (d *day) read(customers ...*customer) map[*customer]values {
 	var ids []cloakroom.Pseudonym
-	for _, a := range accounts {
-		ids = append(ids, a.id)
+	for _, c := range customers {
+		ids = append(ids, c.id)
 	}
 	found, err := d.app.Resolve(d.Context(), ids, client.Query{Fields: dayFields, Level: cloakroom.Linearizable})
 	must(d.T, err)
-	served := map[*account]values{}
-	for _, a := range accounts {
-		if fields, ok := found.Subjects[a.id]; ok {
-			served[a] = values{}
+	served := map[*customer]values{}
+	for _, c := range customers {
+		if fields, ok := found.Subjects[c.id]; ok {
+			served[c] = values{}
 			for name, value := range fields {
-				served[a][name] = value.Text()
+				served[c][name] = value.Text()
 			}
 		}
 	}
 	return served
 }
 
-// write patches an account, and reports false if somebody else has the address.
-func (d *day) write(a *account, byScript bool, v values) bool {
+// write patches a customer, unless somebody else has the address.
+func (d *day) write(c *customer, byScript bool, v values) {
 	caller := d.app
 	if byScript {
 		caller = d.script
 	}
-	_, err := caller.Patch(d.Context(), a.id, "", toFields(v))
+	_, err := caller.Patch(d.Context(), c.id, "", toFields(v))
 	if errors.Is(err, cloakroom.ErrValueTaken) {
-		return false
+		return
 	}
 	must(d.T, err)
-	d.wrote(a, byScript, v)
-	return true
+	d.wrote(c, byScript, v)
 }
 
 func (d *day) signUp() {
@@ -258,134 +257,118 @@ func (d *day) signUp() {
 	if len(d.backups) > 0 && d.oneIn(4) { // this address is free if its owner has lost it
 		v["email"] = pick(d, d.customers).own("email").value
 	}
-	d.join(fmt.Sprint("login", d.tick()), v)
+	d.join(v)
 }
 
-func (d *day) join(login string, v values) {
-	d.recent = &customer{login: login}
-	d.customers = append(d.customers, d.recent)
-	d.logIn(d.recent, v)
+// join adds a customer with a new login, and without the address if somebody else keeps it.
+func (d *day) join(v values) {
+	maps.DeleteFunc(v, func(_, value string) bool { return value == "" })
+	c := &customer{login: fmt.Sprint("login", d.tick())}
+	done, err := d.app.FindOrCreate(d.Context(), daySource(c), client.Subject{Fields: toFields(v)})
+	if errors.Is(err, cloakroom.ErrValueTaken) {
+		delete(v, "email")
+		done, err = d.app.FindOrCreate(d.Context(), daySource(c), client.Subject{Fields: toFields(v)})
+	}
+	must(d.T, err)
+	c.id = done.ID
+	c.created = d.tick()
+	d.recent = c
+	d.customers = append(d.customers, c)
+	d.wrote(c, false, v)
 }
 
 func daySource(c *customer) client.Source {
 	return client.Source{Issuer: "https://login.example.org", Subject: c.login}
 }
 
-// logIn returns the customer's account. It creates one with these values if the last one is hidden.
-func (d *day) logIn(c *customer, v values) *account {
-	maps.DeleteFunc(v, func(_, value string) bool { return value == "" })
-	a := c.current()
-	done, err := d.app.FindOrCreate(d.Context(), daySource(c), client.Subject{Fields: toFields(v)})
-	if errors.Is(err, cloakroom.ErrValueTaken) && v["email"] != "" {
-		delete(v, "email")
-		return d.logIn(c, v)
+// logIn checks that a login leads to the customer, or is refused while they await erasure.
+func (d *day) logIn(c *customer) {
+	done, err := d.app.FindOrCreate(d.Context(), daySource(c), client.Subject{Fields: toFields(values{"name": c.own("name").value})})
+	if c.hidden() && errors.Is(err, cloakroom.ErrErased) {
+		return
 	}
 	must(d.T, err)
-	if a == nil {
-		a = &account{id: done.ID, created: d.tick()}
-		c.accounts = append(c.accounts, a)
-		d.wrote(a, false, v)
-	}
-	if done.ID != a.id {
+	if c.hidden() || done.ID != c.id {
 		d.Fatalf("the login leads to %s:\n%s", done.ID, d.story(c))
 	}
-	return a
 }
 
 // visit is something that a customer does.
 func (d *day) visit(c *customer) {
-	if c.left() {
-		if hasAsked(c.accounts[len(c.accounts)-1]) && !c.rejoined && d.oneIn(3) {
-			c.rejoined = true
-			d.join(c.login, values{"name": d.fresh("name", "own"), "email": c.own("email").value})
-		}
-		return
-	}
-	if d.oneIn(14) { // in a session that may be older than the damage
-		d.leave(pick(d, c.accounts))
-		return
-	}
-	a := c.current()
-	if a == nil || d.oneIn(4) {
-		v := values{"name": c.own("name").value}
-		if !d.oneIn(4) {
-			v["email"] = c.own("email").value
-		}
-		a = d.logIn(c, v)
+	if !c.erased && (c.hidden() || d.oneIn(4)) {
+		d.logIn(c)
 	}
 	switch field := pick(d, dayFields); {
-	case d.oneIn(12):
-		d.leave(a)
+	case !c.left() && d.oneIn(7): // in a session that may be older than the damage
+		d.leave(c)
+	case c.hidden():
+		if d.oneIn(3) {
+			d.join(values{"name": d.fresh("name", "own"), "email": c.own("email").value})
+		}
 	case field == "city" && d.oneIn(4):
-		d.write(a, false, values{field: ""})
+		d.write(c, false, values{field: ""})
 	case !d.oneIn(3):
-		d.write(a, false, values{field: d.fresh(field, "own")})
+		d.write(c, false, values{field: d.fresh(field, "own")})
 	}
 }
 
-func (d *day) leave(a *account) {
+func (d *day) leave(c *customer) {
 	var err error
-	if a.erased = d.oneIn(2); a.erased {
-		_, err = d.privacy.Erase(d.Context(), a.id)
+	if c.erased = d.oneIn(2); c.erased {
+		_, err = d.privacy.Erase(d.Context(), c.id)
 	} else {
-		_, err = d.app.ScheduleErasure(d.Context(), a.id, "")
+		_, err = d.app.ScheduleErasure(d.Context(), c.id, "")
 	}
 	must(d.T, err)
-	a.asked = d.tick()
+	c.asked = d.tick()
 }
 
 // damage is something that the script does.
 func (d *day) damage(c *customer) {
-	a, field := c.current(), pick(d, dayFields)
-	if a == nil || d.oneIn(4) {
-		if a = c.accounts[len(c.accounts)-1]; !a.erased && !c.rejoined {
-			_, err := d.script.ScheduleErasure(d.Context(), a.id, "")
-			must(d.T, err)
-			a.scheduled = append(a.scheduled, d.tick())
-			d.lastDamage = d.step
-		}
+	if c.erased {
 		return
 	}
-	switch other := pick(d, d.customers).current(); d.random.IntN(6) {
+	if c.hidden() || d.oneIn(4) {
+		_, err := d.script.ScheduleErasure(d.Context(), c.id, "")
+		must(d.T, err)
+		c.scheduled = append(c.scheduled, d.tick())
+		d.lastDamage = d.step
+		return
+	}
+	field := pick(d, dayFields)
+	switch other := pick(d, d.customers); d.random.IntN(6) {
 	case 0:
-		d.write(a, true, values{field: ""})
+		d.write(c, true, values{field: ""})
 	case 1:
-		d.write(a, true, values{"name": "undefined", "email": "", "city": "undefined"})
+		d.write(c, true, values{"name": "undefined", "email": "", "city": "undefined"})
 	case 2: // a stale value
-		if old := pick(d, a.writes); old.field != "" {
-			d.write(a, true, values{old.field: old.value})
-		}
+		old := pick(d, c.writes)
+		d.write(c, true, values{old.field: old.value})
 	case 3:
-		if other != nil && other != a {
-			had := d.read(a, other)
-			d.write(a, true, values{"email": ""})
-			d.write(other, true, values{"email": had[a]["email"]})
-			d.write(a, true, values{"email": had[other]["email"]})
+		if !other.hidden() && other != c {
+			had := d.read(c, other)
+			d.write(c, true, values{"email": ""})
+			d.write(other, true, values{"email": had[c]["email"]})
+			d.write(c, true, values{"email": had[other]["email"]})
 		}
 	default:
-		d.write(a, true, values{field: d.fresh(field, "bad")})
+		d.write(c, true, values{field: d.fresh(field, "bad")})
 	}
 }
 
 // observe returns what the application can see.
 func (d *day) observe() observation {
-	o := observation{logins: map[string]client.Deposited{}, erasures: map[*account]string{}}
-	var accounts []*account
+	o := observation{served: d.read(d.customers...), logins: map[*customer]client.Deposited{}, erasures: map[*customer]string{}}
 	for _, c := range d.customers {
-		accounts = append(accounts, c.accounts...)
+		if o.served[c] == nil {
+			status, err := d.app.ErasureStatus(d.Context(), c.id, "")
+			must(d.T, err)
+			o.erasures[c] = fmt.Sprint(status.State)
+			continue
+		}
 		found, err := d.app.LookUp(d.Context(), daySource(c), "")
-		if !errors.Is(err, cloakroom.ErrNotFound) {
-			must(d.T, err)
-		}
-		o.logins[c.login] = client.Deposited{ID: found.ID, Version: found.Version}
-	}
-	o.served = d.read(accounts...)
-	for _, a := range accounts {
-		if o.served[a] == nil {
-			status, err := d.app.ErasureStatus(d.Context(), a.id, "")
-			must(d.T, err)
-			o.erasures[a] = fmt.Sprint(status.State)
-		}
+		must(d.T, err)
+		o.logins[c] = client.Deposited{ID: found.ID, Version: found.Version}
 	}
 	return o
 }
@@ -395,7 +378,7 @@ func (d *day) revert(list string, flags ...string) (rows, totals string) {
 	if d.restored {
 		flags = append(flags, "--accept-gaps")
 	}
-	rows, stderr := d.command("operator", list, append([]string{"backup", "revert", d.folder(), "--take-back"}, flags...)...)
+	rows, stderr := d.command("operator", list, append([]string{"backup", "revert", d.folder()}, flags...)...)
 	for line := range strings.Lines(stderr) {
 		if strings.HasPrefix(line, " ") {
 			totals += line
@@ -416,8 +399,9 @@ func (d *day) undo() {
 	output, totals := d.revert(list)
 	after, rows := d.observe(), parseRevertRows(output)
 	d.check(after, rows)
-	got := parseRevertRows(predicted)
-	if totals != predictedTotals || !slices.Equal(withoutPairs(got), withoutPairs(rows)) || slices.ContainsFunc(got, func(r revertRow) bool { return r.second != "" }) {
+	foreseen := slices.DeleteFunc(slices.Clone(rows), d.dependsOnOthers)
+	sameTotals := totals == predictedTotals || len(foreseen) < len(rows)
+	if !sameTotals || !slices.Equal(parseRevertRows(predicted), foreseen) {
 		d.Errorf("the dry run printed\n%s%s\nand the real run\n%s%s", predicted, predictedTotals, output, totals)
 	}
 	again, _ := d.revert(list)
@@ -432,8 +416,6 @@ func (d *day) undo() {
 	d.revert(output, "--overwrite")
 	overwritten := d.observe()
 	for _, c := range d.customers {
-		if c.left() {
-			d.checkLeft(c, overwritten)
-		}
+		d.checkServed(c, overwritten)
 	}
 }

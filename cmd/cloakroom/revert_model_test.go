@@ -12,9 +12,8 @@ import (
 
 // model records what the customers and the script have done, in numbered steps. It knows nothing of how a revert works.
 //
-// After the revert, the login of each customer leads to their first account, which has the values that they last wrote. A customer
-// who has asked to be erased does not come back. Any difference needs a row in the output with a reason that is true. What a customer
-// wrote to a later account may stay there, if the output pairs that account with the first.
+// After the revert, each customer has the values that they last wrote. A customer who has asked to be erased does not come back, nor
+// does one whose address somebody took while they were hidden. Any difference needs a row in the output with a reason that is true.
 type model struct {
 	step, lastDamage int
 	customers        []*customer
@@ -30,23 +29,18 @@ type savedBackup struct {
 type values map[string]string
 
 type customer struct {
-	login    string
-	accounts []*account // a login adds one while the last is hidden
-	rejoined bool       // the customer has left, and the login now belongs to a new customer
-}
-
-type account struct {
+	login     string
 	id        cloakroom.Pseudonym
 	created   int
 	writes    []fieldWrite
 	scheduled []int // the steps at which the script scheduled the erasure
 	asked     int   // the step at which the customer asked to be erased, or 0
 	erased    bool  // that erasure had no delay
+	marked    int   // the step at which somebody took the address, or 0
 }
 
 type fieldWrite struct {
 	step         int
-	account      *account
 	field, value string
 	byScript     bool
 }
@@ -56,52 +50,52 @@ func (m *model) tick() int {
 	return m.step
 }
 
-func (m *model) wrote(a *account, byScript bool, v values) {
+func (m *model) wrote(c *customer, byScript bool, v values) {
 	step := m.tick()
+	for _, other := range m.customers {
+		if other.hidden() && other.marked == 0 && v["email"] != "" && other.address() == v["email"] {
+			other.marked = step
+		}
+	}
 	for _, field := range slices.Sorted(maps.Keys(v)) {
-		a.writes = append(a.writes, fieldWrite{step, a, field, v[field], byScript})
+		c.writes = append(c.writes, fieldWrite{step, field, v[field], byScript})
 	}
 	if byScript {
 		m.lastDamage = step
 	}
 }
 
-// current returns the account that the login leads to before the revert, or nil.
-func (c *customer) current() *account {
-	if n := len(c.accounts); n > 0 && c.accounts[n-1].asked == 0 && c.accounts[n-1].scheduled == nil {
-		return c.accounts[n-1]
-	}
-	return nil
-}
+func (c *customer) left() bool { return c.asked != 0 }
 
-func (c *customer) left() bool { return slices.ContainsFunc(c.accounts, hasAsked) }
+// hidden reports whether the customer is erased or awaits erasure, before the revert.
+func (c *customer) hidden() bool { return c.left() || c.scheduled != nil }
 
-func hasAsked(a *account) bool { return a.asked != 0 }
+// staysHidden reports whether no revert may bring the customer back.
+func (c *customer) staysHidden() bool { return c.left() || c.marked != 0 }
 
-// own returns the customer's last write of a field, through whichever account.
-func (c *customer) own(field string) fieldWrite {
-	last := c.accounts[0].own(field)
-	for _, a := range c.accounts[1:] {
-		if w := a.own(field); w.step > a.created {
-			last = w
+// address returns the address that was written last, by whomever.
+func (c *customer) address() string {
+	for _, w := range slices.Backward(c.writes) {
+		if w.field == "email" {
+			return w.value
 		}
 	}
-	return last
+	return ""
 }
 
-// own returns the customer's last write of a field to this account. Creating the account counts as a write of no value.
-func (a *account) own(field string) fieldWrite {
-	for _, w := range slices.Backward(a.writes) {
+// own returns the customer's last write of a field. The sign-up counts as a write of no value.
+func (c *customer) own(field string) fieldWrite {
+	for _, w := range slices.Backward(c.writes) {
 		if w.field == field && !w.byScript {
 			return w
 		}
 	}
-	return fieldWrite{step: a.created, account: a, field: field}
+	return fieldWrite{step: c.created, field: field}
 }
 
 // damageAfter returns the step at which the script first wrote a field after another step, or 0.
-func (a *account) damageAfter(field string, step int) int {
-	for _, w := range a.writes {
+func (c *customer) damageAfter(field string, step int) int {
+	for _, w := range c.writes {
 		if w.byScript && w.field == field && w.step > step {
 			return w.step
 		}
@@ -109,10 +103,10 @@ func (a *account) damageAfter(field string, step int) int {
 	return 0
 }
 
-// firstDamage returns the step at which the script first changed the account, or 0.
-func (a *account) firstDamage() int {
-	steps := slices.Clone(a.scheduled)
-	for _, w := range a.writes {
+// firstDamage returns the step at which the script first changed the customer, or 0.
+func (c *customer) firstDamage() int {
+	steps := slices.Clone(c.scheduled)
+	for _, w := range c.writes {
 		if w.byScript {
 			steps = append(steps, w.step)
 		}
@@ -123,64 +117,55 @@ func (a *account) firstDamage() int {
 	return slices.Min(steps)
 }
 
-// isLost reports whether the script has overwritten a write before any backup had it.
-func (m *model) isLost(w fieldWrite) bool {
-	a := w.account
-	damage := a.damageAfter(w.field, w.step)
-	if damage == 0 && w.field == "email" && m.wasTaken(a) {
-		damage = a.scheduled[0]
-	}
-	return damage != 0 && !slices.ContainsFunc(m.backups, func(b savedBackup) bool { return w.step < b.step && b.step < damage })
+func (m *model) hasBackupBetween(from, to int) bool {
+	return slices.ContainsFunc(m.backups, func(b savedBackup) bool { return from < b.step && b.step < to })
 }
 
-// wasTaken reports whether another account has got the address of one whose erasure the script had scheduled.
-func (m *model) wasTaken(a *account) bool {
-	var last fieldWrite
-	for _, w := range a.writes {
-		if w.field == "email" {
-			last = w
-		}
+// isLost reports whether the script has overwritten the customer's last write of a field before any backup had it. If the
+// field was damaged before that write too, a revert knows only the last few times of damage, and cannot choose a backup beyond them.
+func (m *model) isLost(c *customer, field string) bool {
+	own := c.own(field).step
+	damage := c.damageAfter(field, own)
+	times := 0
+	for step := damage; step != 0; step = c.damageAfter(field, step) {
+		times++
 	}
-	takes := func(w fieldWrite) bool { return w.field == "email" && w.value == last.value && w.step > last.step }
-	return last.value != "" && a.scheduled != nil && slices.ContainsFunc(m.customers, func(c *customer) bool {
-		return slices.ContainsFunc(c.accounts, func(other *account) bool { return slices.ContainsFunc(other.writes, takes) })
-	})
+	forgotten := times > 3 && c.damageAfter(field, 0) < own
+	return damage != 0 && (forgotten || !m.hasBackupBetween(own, damage))
 }
 
 // observation is what the application sees at one time.
 type observation struct {
-	served   map[*account]values
-	logins   map[string]client.Deposited
-	erasures map[*account]string // the state of each account that is not served
+	served   map[*customer]values
+	logins   map[*customer]client.Deposited
+	erasures map[*customer]string // the state of each customer who is not served
 }
 
 // revertRow is a row of the revert's output, for one field if it names any.
-type revertRow struct{ id, field, reason, second string }
+type revertRow struct{ id, field, reason string }
 
 func parseRevertRows(output string) (rows []revertRow) {
 	for line := range strings.Lines(output) {
 		if cells := strings.Split(strings.TrimSpace(line), ","); cells[0] != "id" {
-			if cells[6] == "taken-back" {
+			if cells[6] == "marked" {
 				cells[2] = ""
 			}
 			for field := range strings.SplitSeq(cells[2], " ") {
-				rows = append(rows, revertRow{cells[0], field, cells[6], cells[7]})
+				rows = append(rows, revertRow{cells[0], field, cells[6]})
 			}
 		}
 	}
 	return rows
 }
 
-func withoutPairs(rows []revertRow) []revertRow {
-	return slices.DeleteFunc(slices.Clone(rows), func(r revertRow) bool { return r.reason == "taken-back" })
-}
-
-func (c *customer) accountOf(id string) int {
-	return slices.IndexFunc(c.accounts, func(a *account) bool { return a.id.String() == id })
+// dependsOnOthers reports whether a row comes from who has an address now, which a dry run does not look at.
+func (d *day) dependsOnOthers(r revertRow) bool {
+	markedBefore := slices.ContainsFunc(d.customers, func(c *customer) bool { return c.id.String() == r.id && c.marked != 0 })
+	return r.reason == "value-taken" || r.reason == "marked" && !markedBefore
 }
 
 func (c *customer) rowsIn(rows []revertRow) []revertRow {
-	return slices.DeleteFunc(slices.Clone(rows), func(r revertRow) bool { return c.accountOf(r.id) < 0 })
+	return slices.DeleteFunc(slices.Clone(rows), func(r revertRow) bool { return r.id != c.id.String() })
 }
 
 // story tells what has happened to a customer.
@@ -190,17 +175,18 @@ func (m *model) story(c *customer) string {
 	for _, b := range m.backups {
 		note(b.step, "backup")
 	}
-	for i, a := range c.accounts {
-		note(a.created, "account", i, "is created as", a.id, "by", c.login)
-		for _, w := range a.writes {
-			note(w.step, "account", i, map[bool]string{true: "script:", false: "customer:"}[w.byScript], w.field, "=", w.value)
-		}
-		for _, step := range a.scheduled {
-			note(step, "account", i, "script: erasure")
-		}
-		if a.asked != 0 {
-			note(a.asked, "account", i, "customer: erasure, at once:", a.erased)
-		}
+	note(c.created, "created as", c.id, "by", c.login)
+	for _, w := range c.writes {
+		note(w.step, map[bool]string{true: "script:", false: "customer:"}[w.byScript], w.field, "=", w.value)
+	}
+	for _, step := range c.scheduled {
+		note(step, "script: erasure")
+	}
+	if c.left() {
+		note(c.asked, "customer: erasure, at once:", c.erased)
+	}
+	if c.marked != 0 {
+		note(c.marked, "somebody takes the address")
 	}
 	return strings.Join(lines, "")
 }
@@ -216,123 +202,92 @@ func (d *day) check(after observation, all []revertRow) {
 		rows, reasons := c.rowsIn(all), map[string]bool{}
 		for _, r := range rows {
 			reasons[r.reason] = true
-			if r.reason == "changed-before" && !d.isLost(c.accounts[c.accountOf(r.id)].own(r.field)) {
+			if r.reason == "changed-before" && !d.isLost(c, r.field) {
 				reasons["changed-before, only because the audit log has a gap"] = true
 			}
 			if !d.isTrue(c, r, after) {
-				d.fail(c, "untrue reason "+r.reason, r, rows, after.served[c.accounts[0]])
+				d.fail(c, "untrue reason "+r.reason, r, rows, after.served[c])
 			}
 		}
 		for reason := range reasons {
 			d.counts["customers listed as "+reason]++
 		}
-		if c.left() {
+		d.checkServed(c, after)
+		switch {
+		case c.left():
 			d.counts["customers who left"]++
-			if d.checkLeft(c, after) {
-				d.counts["customers who left through an earlier account, and keep a later one"]++
-			}
-		} else {
-			d.checkAccounts(c, after, rows)
+		case c.marked == 0:
 			d.checkValues(c, after, rows)
+		case !reasons["marked"]:
+			d.fail(c, "a marked customer is not listed", rows)
 		}
 	}
 }
 
 // isTrue reports whether the model agrees with a row's reason.
 func (d *day) isTrue(c *customer, r revertRow, after observation) bool {
-	i := c.accountOf(r.id)
-	a := c.accounts[i]
-	own := a.own(r.field)
+	own := c.own(r.field)
 	switch r.reason {
 	case "changed-before":
 		// After a restore the audit log has a gap, and a revert trusts only backups from before the person's first change.
-		return d.isLost(own) || d.restored && !slices.ContainsFunc(d.backups, func(b savedBackup) bool { return own.step < b.step && b.step < a.firstDamage() })
+		return d.isLost(c, r.field) || d.restored && !d.hasBackupBetween(own.step, c.firstDamage())
 	case "changed-since":
-		if r.field == "email" && i == 0 && len(c.accounts) > 1 && after.served[a]["email"] == c.own("email").value {
-			return true // an earlier run has moved the address here
-		}
-		first := a.damageAfter(r.field, 0)
-		return first != 0 && first < own.step && (a.damageAfter(r.field, own.step) == 0 || !d.isLost(own))
+		first := c.damageAfter(r.field, 0)
+		return first != 0 && first < own.step && !d.isLost(c, r.field)
 	case "not-in-backup":
-		return !slices.ContainsFunc(d.backups, func(b savedBackup) bool { return a.created < b.step && b.step < a.firstDamage() })
+		return !d.hasBackupBetween(c.created, c.firstDamage())
 	case "erased":
-		return a.erased
+		return c.erased
 	case "erasure-stands":
-		return hasAsked(a)
-	case "second-erased":
-		return slices.ContainsFunc(c.accounts, func(other *account) bool { return other != a && hasAsked(other) })
+		return c.left()
+	case "marked": // by a sign-up, or by the revert, which has given the address back to its owner
+		return c.marked != 0 || c.left() && d.isTaken(c, c.address(), after)
 	case "value-taken":
-		return c.left() || d.wasTaken(a) || slices.ContainsFunc(a.writes, func(w fieldWrite) bool { return d.isTaken(c, w.value, after) })
-	case "not-copied":
-		return c.left() || slices.ContainsFunc(c.accounts[i+1:], func(later *account) bool {
-			value := later.own(r.field).value
-			return value != "" && value != after.served[a][r.field]
-		})
-	case "taken-back":
-		return c.accountOf(r.second) > i && !slices.ContainsFunc(c.accounts[i:], hasAsked) && (i == 0 || c.left())
+		return c.left() || slices.ContainsFunc(c.writes, func(w fieldWrite) bool { return d.isTaken(c, w.value, after) })
 	}
 	return false
 }
 
 // isTaken reports whether another customer has an address.
 func (d *day) isTaken(c *customer, address string, o observation) bool {
-	for a, v := range o.served {
-		if address != "" && v["email"] == address && !slices.Contains(c.accounts, a) {
+	for other, v := range o.served {
+		if address != "" && v["email"] == address && other != c {
 			return true
 		}
 	}
 	return false
 }
 
-// checkLeft reports whether an account is still served. That is allowed only for one that is newer than the account through
-// which the customer asked, because a request does not reach later accounts.
-func (d *day) checkLeft(c *customer, o observation) (served bool) {
-	for i, a := range c.accounts {
-		if o.served[a] != nil && slices.ContainsFunc(c.accounts[i:], hasAsked) {
-			d.fail(c, "a customer who left is back", "account", i)
-		}
-		served = served || o.served[a] != nil
-	}
-	return served
-}
-
-func (d *day) checkAccounts(c *customer, after observation, rows []revertRow) {
-	first := c.accounts[0]
-	if after.logins[c.login].ID != first.id || after.served[first] == nil {
-		d.fail(c, "the login does not lead to the first account", after.logins[c.login].ID, rows)
-	}
-	for _, a := range c.accounts[1:] {
-		if after.erasures[a] != "scheduled" || !slices.Contains(rows, revertRow{first.id.String(), "", "taken-back", a.id.String()}) {
-			d.fail(c, "a later account is not paired or does not await erasure", a.id, after.erasures[a], rows)
-		}
+// checkServed checks that a customer is back with their login, unless they must stay hidden.
+func (d *day) checkServed(c *customer, o observation) {
+	switch {
+	case c.staysHidden() && o.served[c] != nil:
+		d.fail(c, "a customer who left or is marked is back")
+	case !c.staysHidden() && o.logins[c].ID != c.id:
+		d.fail(c, "the login does not lead to the customer", o.logins[c].ID, o.erasures[c])
+	case d.isTaken(c, o.served[c]["email"], o):
+		d.fail(c, "an address has two owners")
 	}
 }
 
 func (d *day) checkValues(c *customer, after observation, rows []revertRow) {
-	first, causes := c.accounts[0], map[string]bool{}
+	causes := map[string]bool{}
 	for _, field := range dayFields {
-		got, want, onFirst := after.served[first][field], c.own(field), first.own(field)
-		listed := func(reason string) bool {
-			return slices.ContainsFunc(rows, func(r revertRow) bool {
-				return r.reason == reason && (r.field == field || reason == "value-taken" && field == "email")
-			})
-		}
+		got, want := after.served[c][field], c.own(field).value
+		listed := func(reason string) bool { return slices.Contains(rows, revertRow{c.id.String(), field, reason}) }
+		lacksBackup := listed("changed-before") || listed("not-in-backup")
 		switch {
-		case got == want.value:
-		case want.account != first && got == onFirst.value && (listed("not-copied") || want.value == "" || want.account.damageAfter(field, want.step) != 0):
-			causes["the "+field+" stays on a later account"] = true
-		case (listed("changed-before") || listed("not-in-backup")) && (d.isLost(onFirst) || d.isLost(want)):
+		case got == want:
+		case lacksBackup && d.isLost(c, field):
 			causes["no backup has the value"] = true
-		case listed("value-taken") && (d.isTaken(c, want.value, after) || d.isTaken(c, onFirst.value, after)):
+		case listed("value-taken") && d.isTaken(c, want, after):
 			causes["somebody else has the address"] = true
-		case listed("value-taken") && got == "" && d.wasTaken(first):
-			causes["the address was taken, and has changed again"] = true
-		case (listed("changed-before") || listed("not-in-backup")) && d.restored:
+		case lacksBackup && d.restored:
 			causes["the audit log has a gap"] = true
 		case listed("not-in-backup"):
 			d.fail(c, "a backup has the value", field, got, rows)
 		default:
-			d.fail(c, "a value differs without a reason", field, "got", got, "want", want.value, rows)
+			d.fail(c, "a value differs without a reason", field, "got", got, "want", want, rows)
 		}
 	}
 	d.counts["customers who differ, with a reason"] += min(len(causes), 1)
@@ -344,15 +299,13 @@ func (d *day) checkValues(c *customer, after observation, rows []revertRow) {
 func (d *day) wantUnchanged(run string, before observation) {
 	now := d.observe()
 	for _, c := range d.customers {
-		for i, a := range c.accounts {
-			if !maps.Equal(now.served[a], before.served[a]) || now.erasures[a] != before.erasures[a] || now.logins[c.login] != before.logins[c.login] {
-				d.fail(c, run+" has changed somebody", "account", i, before.served[a], before.erasures[a], now.served[a], now.erasures[a])
-			}
+		if !maps.Equal(now.served[c], before.served[c]) || now.erasures[c] != before.erasures[c] || now.logins[c] != before.logins[c] {
+			d.fail(c, run+" has changed somebody", before.served[c], before.erasures[c], now.served[c], now.erasures[c])
 		}
 	}
 }
 
-// checkRepeat checks that a further run prints the pairs again, and still lists what is lost.
+// checkRepeat checks that a further run still lists what is lost, and who is marked.
 func (d *day) checkRepeat(run string, first, again []revertRow) {
 	now := d.observe()
 	for _, c := range d.customers {
@@ -362,9 +315,10 @@ func (d *day) checkRepeat(run string, first, again []revertRow) {
 			}
 		}
 		for _, r := range c.rowsIn(first) {
-			needed := r.second != "" || r.field != "" && now.served[c.accounts[0]][r.field] != c.own(r.field).value && r.reason != "changed-since"
-			if !c.left() && needed && !slices.ContainsFunc(again, func(s revertRow) bool { return s.id == r.id && s.second == r.second }) {
-				d.fail(c, run+" no longer lists "+r.reason, r, c.rowsIn(again))
+			lost := r.field != "" && now.served[c][r.field] != c.own(r.field).value && r.reason != "changed-since"
+			needed := lost || r.reason == "marked"
+			if !c.left() && needed && len(c.rowsIn(again)) == 0 {
+				d.fail(c, run+" no longer lists "+r.reason, r)
 			}
 		}
 	}

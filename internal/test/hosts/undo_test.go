@@ -64,7 +64,6 @@ func TestTheUndoGuideRevertsAScriptsChangesAndKeepsLaterOnes(t *testing.T) {
 	to := time.Now().Format(time.RFC3339Nano)
 	enter(curl(app, "PATCH", person+"3", `"fields":{"display_name":"Grace"}`), "")
 	enter(curl(app, "PUT", person+"5", ada), "")
-	enter(curl(app, "PUT", "by-source", login+","+ada), "")
 
 	r.local = strings.NewReplacer("/mnt/backups", backups)
 	_, entries := r.saveFiles(t, "operate/undo.md")

@@ -82,7 +82,8 @@ func (a *applier) keepLateRequests(ctx context.Context, people []*person, done [
 	return unknown
 }
 
-// placeAgain gives a person flags back. It outlasts an election, since a node may just have died.
+// placeAgain gives a person flags back. The erasure names no principal, so only staff can cancel it. It outlasts
+// an election, since a node may just have died.
 func (a *applier) placeAgain(ctx context.Context, p *person, lifted []directory.Flag) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()

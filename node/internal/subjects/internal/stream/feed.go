@@ -54,7 +54,7 @@ type watcher struct {
 const keptBatch = 4096
 
 // Applied implements cluster.Watcher. It sends no event for a new pseudonym: no subscriber can have cached
-// it, and an import would overflow the rings.
+// it, and an import would overflow the rings. Nor does it send one for a unique value that was taken over.
 func (w *watcher) Applied(index uint64, changes []cluster.Change) {
 	w.batch = w.batch[:0]
 	for i := range changes {

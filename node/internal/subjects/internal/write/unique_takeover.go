@@ -44,13 +44,14 @@ func (x *reserver) kept(v *uniqueValue) bool {
 }
 
 // keepsValue reports whether h keeps a unique value that an item wants. Only a person without a legal hold loses it,
-// and only if they await erasure, or are provisional and in one of the caller's domains.
+// and only if they await erasure, or are provisional and in one of the caller's domains. A caller that may only add
+// people takes nothing from somebody who awaits erasure, because that would end their chance to come back.
 func (x *reserver) keepsValue(h holder, item int) bool {
 	if h.record.Held {
 		return true
 	}
 	if h.awaitsErasure {
-		return false
+		return x.w.caller.AddsOnly
 	}
 	yields := h.record.IsProvisional() && x.w.caller.Grant.Domains.Has(h.record.Domain) && !x.w.items[item].NoTakeover
 	return !yields
