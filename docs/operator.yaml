@@ -381,7 +381,7 @@ paths:
 
         The body is one line of JSON, followed by a backup. The line has `people`, with up to 20,000 rows of `id`, `actions`,
         `fields`, `principal`, `first` and `last`, as a query for changes gives them. It may have the booleans `dry_run`,
-        `overwrite`, `accept_gaps` and `take_back`. The command line adds `parts`, so that one approval covers
+        `overwrite` and `accept_gaps`. The command line adds `parts`, so that one approval covers
         several calls. If it sends several backups back to back, it adds `backups` instead, with the `part`, `hash`, `size` and
         `completed` of each.
       requestBody:
