@@ -68,6 +68,7 @@ func TestAStoredSharedHoldProtectsUntilItBecomesThePersonsOwn(t *testing.T) {
 				if !h.wantErasure("scheduled", d).Held {
 					t.Errorf("the hold of the %s person does not show", who)
 				}
+				h.callSubject("GET", d, "/flags", "").wantText(t, `"hold":true`)
 			}
 		}
 		wantProtected()
@@ -119,6 +120,23 @@ func TestAStoredSharedErasureStaysScheduled(t *testing.T) {
 		}
 		h.wantErasure("none", stays)
 		h.wantErasure("none", cancelled)
+	})
+}
+
+// A revert of 0.12.0 needs these flags to leave a customer's own deletion alone.
+func TestTheRecordsOfTakeoversStayWhileTheClusterCanGoBack(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, options{disk: "continuous", level: new(10)})
+		first := h.logIn(201, "first")
+		h.scheduleErasure(first)
+		link := h.flagOn(first, directory.ValueHolder, h.logIn(201, "second"))
+		h.must(h.node.SetFlags(t.Context(), directory.SetFlags{Place: []directory.Flag{link}}))
+		<-time.After(25 * time.Second) // two sweeps
+		if !slices.Contains(slices.Collect(h.node.DirectoryView().Flags.All()), link) {
+			t.Error("the flag was lifted at level 10")
+		}
+		h.must(h.node.OrderLevel(t.Context(), 11))
+		h.awaitNoPairs()
 	})
 }
 

@@ -30,6 +30,9 @@ func (s *Service) convertPairs(ctx context.Context, shard cloakroom.ShardID, lis
 			return err
 		}
 	}
+	if !s.cluster.Directory().Features().OwnErasures() {
+		return nil // the cluster can still go back to 0.12.0, whose revert needs these flags
+	}
 	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 	defer cancel()
 	_, err := s.flags.Lift(ctx, takeovers) // the subject records keep the marks of what was taken

@@ -154,7 +154,8 @@ func (r Rights) flagsText(c *access.Caller, p *flags.Person) []byte {
 }
 
 func (r Rights) describe(p *flags.Person) flagsDocument {
-	d := flagsDocument{Restrictions: map[string]time.Time{}, Objections: map[string]time.Time{}, Hold: p.Record.Held}
+	d := flagsDocument{Restrictions: map[string]time.Time{}, Objections: map[string]time.Time{}}
+	d.Hold = p.Record.Held || r.s.flags.Protected(p)
 	for _, f := range r.s.flags.Of(p) {
 		switch f.Kind {
 		case directory.Restriction:
