@@ -411,8 +411,6 @@ paths:
                         id: { type: string }
                         fields: { type: array, items: { type: string }, description: "The fields that were reverted." }
                         cancelled: { type: boolean, description: "A scheduled erasure was cancelled." }
-                        taken_back: { type: boolean, description: "A login leads to the person again." }
-                        taken_from: { type: array, items: { type: string }, description: "The people who have given the login back and await erasure, in the domain of `id`. Empty in a dry run." }
                         skipped: { type: object, additionalProperties: { type: array, items: { type: string } }, description: "The fields that were skipped, grouped by reason." }
         default: { $ref: "#/components/responses/Problem" }
   /v1/sys/backups/last:

@@ -199,14 +199,15 @@ func TestUpOpensTheFolderOfRelease060(t *testing.T) {
 		t.Errorf("up.json: got %s, want %s", got, settings)
 	}
 	u.wantOutput("cloakroom backup forget /unknown --token-file 'my shop/operator.token' 2>&1 || true", "/tmp/up-0.6.0/plain/")
-	u.wantOutput("cloakroom erase --pending"+privacy, u.Shell("cat pending.json"))
+	u.wantOutput("cloakroom erase --pending"+privacy, strings.Replace(u.Shell("cat pending.json"), `,"replaced":true`, "", 1))
 	u.wantOutput(releasedLogin("bea"), u.Shell("cat bea.id"))
 	u.wantOutput(releasedLogin("cem"), "blocked")
 
 	ada := u.Shell("cat ada.id")
 	u.wantOutput("cloakroom erase --cancel "+ada+privacy, `"sources_taken":true`)
-	u.resolves(ada, "")
-	u.wantOutput(releasedLogin("ada"), u.Shell("cat ada-second.id"))
+	second := u.Shell("cat ada-second.id")
+	u.resolves(second, "")
+	u.wantOutput(releasedLogin("ada"), second)
 }
 
 // The oldest backup is from before a restore, and the newest from after that restore and one further start.
