@@ -112,7 +112,7 @@ func TestTakingASourceIsRefusedIfEitherPersonAwaitsErasure(t *testing.T) {
 		second := h.logIn(201, "new")
 		for d, kind := range map[deposited]string{first: "erased", second: "conflict"} {
 			h.scheduleErasure(d)
-			h.takeSource(first, second, "new").want(t, 409, kind)
+			h.takeSource(first, second, "new").want(t, 409, kind).wantText(t, "erase --cancel")
 			h.cancelErasure(d)
 		}
 		if h.logIn(200, "old") != first || h.logIn(200, "new") != second {

@@ -124,7 +124,7 @@ var hints = []struct {
 	{cloakroom.ErrPurpose, "Name a purpose that your grant covers: --purpose."},
 	{cloakroom.ErrDenied, "Give another token with --token-file, or ask somebody with the action access for a principal that may do this: `cloakroom principals create`."},
 	{cloakroom.ErrNotFound, "Check the id: the subject may have been erased, may have expired, may be restricted for this purpose, or may live in another cluster (--addr)."},
-	{cloakroom.ErrErased, "An erased id takes no new values; deposit the person under a new one."},
+	{cloakroom.ErrErased, "`cloakroom erase --status ID` shows whether the erasure can still be cancelled. Once it is carried out, the id takes no values, so deposit the person under a new one."},
 	{cloakroom.ErrHeld, "Nothing was changed. Somebody with the action rights can end the hold: `cloakroom hold --lift ID`."},
 	{cloakroom.ErrBlocked, "This person was erased and must not come back. If they ask to, somebody with the action rights runs `cloakroom sources unblock`."},
 	{cloakroom.ErrValueTaken, "Nothing was stored. `cloakroom schema show` lists the unique fields, and `cloakroom search FIELD --equals -` finds who has a value."},

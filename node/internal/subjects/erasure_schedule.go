@@ -24,7 +24,8 @@ var (
 	errBlockNeedsErase = cloakroom.Because(cloakroom.ErrDenied,
 		"blocking sources takes a grant with the action erase, and this token erases only with a delay")
 	errOnlyClears = cloakroom.Because(cloakroom.ErrDenied,
-		"this token erases only with a delay, so it gets no receipt for a field: set the field to null in a PATCH")
+		"this token erases only with a delay, so it gets no receipt for a field: set the field to null in a PATCH, "+
+			"or use a token with the actions update and erase")
 )
 
 // erasureStatus is the answer of the calls about a scheduled erasure.

@@ -2,6 +2,7 @@ package subjects
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -17,12 +18,17 @@ import (
 var (
 	errConcurrentTie = cloakroom.Because(cloakroom.ErrConflict, "another call has tied the person meanwhile: repeat this one, and tie their sources of other issuers again")
 	errUnclaimed     = cloakroom.Because(cloakroom.ErrConflict, "the person is provisional")
+	errAwaitsErasure = cloakroom.Because(cloakroom.ErrErased,
+		"the person awaits erasure: if the customer wants to stay, cancel it first with 'cloakroom erase --cancel'")
 )
 
 // clearForTie removes what would make a tie conflict. It takes the old source of the issuer from the person, and the new source
 // from any other person whom a login has created for it. It checks both people and the approval before it changes either.
 func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 	person, err := s.store.FindLiving(ctx, t.req.Caller.(*access.Caller), nil, t.id)
+	if errors.Is(err, cloakroom.ErrErased) && !person.Record.Erased {
+		return errAwaitsErasure
+	}
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ var (
 		"the source belongs to another person, who would lose their login in every application: if that is right, --take-from must name exactly that person")
 	errNothingToTake = cloakroom.Because(cloakroom.ErrConflict,
 		"the source belongs to nobody, so there is nothing to take: check the subject")
+	errOtherHeld          = cloakroom.Because(cloakroom.ErrHeld, "the person in --take-from is under a legal hold")
 	errOtherAwaitsErasure = cloakroom.Because(cloakroom.ErrConflict,
 		"the person in --take-from awaits erasure: if the customer wants to stay, cancel it first with 'cloakroom erase --cancel'")
 )
@@ -71,12 +72,13 @@ func (s *Service) checkTake(ctx context.Context, person, other *flags.Person) er
 	case s.store.AwaitsErasure(other.ID):
 		return errOtherAwaitsErasure
 	case other.Record.Held:
-		return cloakroom.ErrHeld
+		return errOtherHeld
 	}
 	if names := s.erasedOnlyOn(other, person); len(names) > 0 {
 		return cloakroom.Because(cloakroom.ErrConflict,
 			"the person in --take-from has had fields erased, which the login would show again: "+
-				"first erase them on the person who gets the login, with 'cloakroom erase --field "+strings.Join(names, ",")+" ID'")
+				"first erase them on the person who gets the login, with 'cloakroom erase --field "+strings.Join(names, ",")+" ID' "+
+				"and a token with the actions update and erase")
 	}
 	return nil
 }

@@ -45,8 +45,8 @@ which --cancel and --status also read. To undo a script's erasures, use 'backup 
 which keeps those that customers have asked for.
 
 --pending needs the action rights. So does --cancel, unless only your own principal has
-asked for the erasure, and nobody has taken a unique value from the person since. If
-somebody has, --cancel warns, because the customer may have signed up again.`,
+asked for the erasure, and the person has lost no unique value to somebody else. If they
+have, --cancel warns, because the customer may have signed up again.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.check(c.Flags().Changed("field"), args); err != nil {
 				return err
