@@ -1425,6 +1425,31 @@ paths:
         "503": { $ref: "#/components/responses/Unavailable" }
         "504": { $ref: "#/components/responses/OutcomeUnknown" }
   /v1/token:
+    get:
+      operationId: lookUpToken
+      tags: [system]
+      summary: "What your own token may do"
+      description: "Needs no action. A node of 0.12.0 answers 405."
+      parameters:
+        - { $ref: "#/components/parameters/Consistency" }
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
+        - { $ref: "#/components/parameters/Index" }
+        - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
+      responses:
+        "200":
+          description: "The token's principal and rights."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/TokenInfo" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
     post:
       operationId: exchangeCode
       tags: [system]
@@ -2573,6 +2598,15 @@ components:
       required: [principal]
       properties:
         principal: { type: string }
+    TokenInfo:
+      type: object
+      additionalProperties: false
+      required: [principal, actions, fields, require_actor]
+      properties:
+        principal: { type: string }
+        actions: { type: array, items: { type: string }, description: "The grant's actions, without those that strict access takes away." }
+        fields: { type: array, items: { type: string }, description: "The live fields that the grant covers." }
+        require_actor: { type: boolean, description: "Calls about people must name an actor." }
     Keys:
       type: object
       additionalProperties: false

@@ -12,7 +12,10 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node"
 )
 
 func TestOldTokenLosesItsStreamButKeepsIdempotencyKeys(t *testing.T) {
@@ -46,6 +49,20 @@ func TestOldTokenLosesItsStreamButKeepsIdempotencyKeys(t *testing.T) {
 			post(next).want(t, 201, "")
 			old = next
 		}
+	})
+}
+
+func TestATokenLearnsWhatItMayDoAndNothingElse(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withDelayed(0), func(cfg *node.Config) {
+			cfg.Principals = append(cfg.Principals, node.Principal{Name: "desk", Token: []byte("token-desk"), Grant: directory.Grant{
+				Actions: []directory.Action{actions.Resolve}, Fields: []cloakroom.FieldNumber{2}, Form: directory.FormPlain, RequireActor: true}})
+		})
+		h.call("GET", "/v1/token", "", asDelayed...).want(t, 200, "").
+			wantText(t, `{"principal":"delayed","actions":["deposit","update","schedule-erase"],"fields":["`)
+		h.call("GET", "/v1/token", "", "Authorization", "Bearer token-desk").want(t, 200, "").
+			wantText(t, `{"principal":"desk","actions":["resolve"],"fields":["email"],"require_actor":true}`)
+		h.call("GET", "/v1/token", "", "Authorization", "Bearer unknown").want(t, 401, "unauthenticated")
 	})
 }
 

@@ -290,6 +290,10 @@ func (f *fakeService) SetSchema(_ context.Context, req *Request, body []byte) ([
 	return []byte(`{"epoch":2,"fields":[]}`), f.called(req)
 }
 
+func (f *fakeService) LookUpToken(_ context.Context, req *Request) ([]byte, error) {
+	return []byte(`{"principal":"app","actions":["read"],"fields":["name"],"require_actor":false}`), f.called(req)
+}
+
 func (f *fakeService) PublicKeys() ([]byte, error) { return []byte(`{"keys":[]}`), nil }
 
 func (f *fakeService) Status(_ context.Context, req *Request) ([]byte, error) {

@@ -94,6 +94,7 @@ func goodCalls() []goodCall {
 		{"POST", "/v1/schema/preview", `{"fields":[]}`, nil, 200},
 		{"PUT", "/v1/schema", `{"fields":[]}`, nil, 200},
 		{"POST", "/v1/token", "", []string{"Cloakroom-Token-Hash: sha256:" + strings.Repeat("0", 64)}, 200},
+		{"GET", "/v1/token", "", nil, 200},
 		{"GET", "/v1/keys", "", nil, 200},
 		{"GET", "/v1/sys/status", "", nil, 200},
 		{"GET", "/livez", "", nil, 200},

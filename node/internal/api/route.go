@@ -173,7 +173,7 @@ func (x *exchange) findResource(path string) *resource {
 	case "/v1/schema":
 		return &schemaResource
 	case "/v1/token":
-		return &codeResource
+		return &tokenResource
 	case "/v1/keys":
 		return &keysResource
 	case "/v1/sys/status":

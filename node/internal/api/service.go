@@ -85,6 +85,9 @@ type Service interface {
 	// PreviewSchema returns, as JSON, how many stored values the schema in body would expire early.
 	PreviewSchema(ctx context.Context, req *Request, body []byte) ([]byte, error)
 
+	// LookUpToken returns, as JSON, the caller's principal and what its token may do.
+	LookUpToken(ctx context.Context, req *Request) ([]byte, error)
+
 	// Refused audits a request that the server refused before it called the service. req.Caller is nil if the
 	// caller is unknown. call is this package's name for the call. If Refused returns an error, the server
 	// sends that instead of why.

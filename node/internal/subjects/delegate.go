@@ -27,6 +27,15 @@ func (s *Service) Permit(ctx context.Context, req *api.Request, action policy.Ac
 	return s.access.Permit(ctx, req, action)
 }
 
+// LookUpToken returns the caller's principal and what its token may do.
+func (s *Service) LookUpToken(ctx context.Context, req *api.Request) ([]byte, error) {
+	info, err := s.access.LookUpToken(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return mustJSON(info), nil
+}
+
 // Schema returns every field ever declared.
 func (s *Service) Schema(ctx context.Context, req *api.Request) ([]byte, error) {
 	return s.schema.Get(ctx, req)

@@ -11,9 +11,21 @@ import (
 // attempt. It must not retain code.
 type CodeExchanger func(ctx context.Context, id RequestID, code []byte, hash string) (principal string, err error)
 
-// codeResource is public because a code is not a bearer token. It takes no body, so unauthenticated callers
+// The exchange is public because a code is not a bearer token. It takes no body, so unauthenticated callers
 // can hold neither guarded memory nor a request slot.
-var codeResource = resource{post: &call{name: "exchange-code", serve: handleExchangeCode, public: true}}
+var tokenResource = resource{
+	get:  &call{name: "token-lookup", people: neither, serve: handleLookUpToken},
+	post: &call{name: "exchange-code", serve: handleExchangeCode, public: true},
+}
+
+// handleLookUpToken serves GET /v1/token.
+func handleLookUpToken(x *exchange) error {
+	content, err := x.server.service.LookUpToken(x.ctx, &x.req)
+	if err != nil {
+		return err
+	}
+	return x.sendJSON(content)
+}
 
 // handleExchangeCode serves POST /v1/token.
 func handleExchangeCode(x *exchange) error {
