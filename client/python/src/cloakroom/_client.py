@@ -151,6 +151,9 @@ class Cloakroom:
         view._actor, view._owner = parse_actor(actor), self._owner or self
         return view
 
+    def _current_actor(self) -> str | None:
+        return self._actor
+
     def name(
         self,
         id: Hashable,
@@ -710,7 +713,9 @@ class Cloakroom:
         partial_budget: bool | None,
     ) -> Query:
         partial = bool(self._partial_budget) if partial_budget is None else partial_budget
-        return Query(distinct(fields), form, purpose or self._purpose, after, linearizable, partial, self._actor)
+        return Query(
+            distinct(fields), form, purpose or self._purpose, after, linearizable, partial, self._current_actor()
+        )
 
     def _names_query(
         self, field: str, form: Form | None, purpose: str | None, after: str | None, linearizable: bool
@@ -754,10 +759,10 @@ class Cloakroom:
         return read
 
     def _send(self, call: Call, changes: str | None = None) -> Answer:
-        return self._session.send(replace(call, actor=self._actor), changes)
+        return self._session.send(replace(call, actor=self._current_actor()), changes)
 
     def _store(self, call: Call, changes: str | None = None) -> Written:
-        answer = self._session.store(replace(call, actor=self._actor), changes)
+        answer = self._session.store(replace(call, actor=self._current_actor()), changes)
         return Written(self._id(answer.body["id"]), answer.body["version"], answer.status == 201, answer.index)
 
     def _headers(self) -> dict[str, str | None]:

@@ -13,7 +13,7 @@ from django.test import override_settings
 from cloakroom import CloakroomError
 from cloakroom.django._connection import TEST_NODE, _refused
 
-from .helpers import customer
+from .helpers import both_databases, customer
 
 GRANTS = {
     "whole": "--all-fields",
@@ -66,6 +66,7 @@ class Grants:
     def grant(self, name):
         purpose = name if name in ("support", "billing") else "shop"
         options = {"addresses": self.address, "token_file": self.folder / name, "purpose": purpose}
+        options["database"] = both_databases()
         if self.raise_on_withheld:
             options["raise_on_withheld"] = self.raise_on_withheld
         with override_settings(CLOAKROOM=options), mock.patch.dict(_refused):

@@ -4,7 +4,7 @@ from contextlib import contextmanager
 from unittest import mock
 
 from django.core.management import CommandError, call_command
-from django.db import transaction
+from django.db import connections, transaction
 from django.test import override_settings
 
 from cloakroom._call import Call, encode
@@ -27,11 +27,16 @@ class OwnNode:
         cls.enterClassContext(mock.patch.dict(os.environ))
         del os.environ[TEST_NODE]
         cls.options = {"addresses": cls.node.address, "token": cls.node.token, "purpose": "shop"}
+        cls.options["database"] = both_databases()
         cls.enterClassContext(override_settings(CLOAKROOM=cls.options))
 
     def setUp(self):
         self.node.reset()
         super().setUp()
+
+
+def both_databases():
+    return [connections[db].settings_dict["NAME"] for db in connections]
 
 
 def flag(row, **flags):

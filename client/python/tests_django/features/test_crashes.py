@@ -169,6 +169,7 @@ class OfTheNode(Whole, TransactionTestCase):
         del os.environ[TEST_NODE]
         node, address = self.start(), f"http://{os.environ['CLOAKROOM_ADDR']}"
         options = {"addresses": address, "token_file": self.folder / "app.token", "purpose": "shop"}
+        options["database"] = connection.settings_dict["NAME"]
         with override_settings(CLOAKROOM={**options, "retries": 0}):
             change(ada := Customer(username="ada"), 0)
             change(ada, 100)

@@ -4,7 +4,6 @@ import io
 import tempfile
 from unittest import mock
 
-from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import call_command
 from django.db import connection
@@ -27,7 +26,6 @@ class Sync(OwnNode, TransactionTestCase):
         with rolled_back():
             customer("nobody")
         Customer.objects.filter(pk=lost.pk)._raw_delete("default")
-        self.assertEqual(sync(), "ok")
         with self.real():
             self.assertRegex(sync(), f"^{lost.pseudonym} has no row.*\n1 rows or people")
             self.assertEqual([sync("--without-rows", "ignore"), sync("--without-rows", "erase"), sync()], ["ok"] * 3)
@@ -52,7 +50,7 @@ class Sync(OwnNode, TransactionTestCase):
             self.assertEqual(sync(), "ok")
         with mock.patch(f"{COMMAND}.search", side_effect=CloakroomError("budget", "used up", 429)):
             self.assertIn("People without a row may remain", sync("--without-rows", "erase"))
-            self.assertEqual(sync(), "ok")
+            self.assertIn("not fully compared", sync())
 
     def test_a_model_that_was_not_searched_is_named(self) -> None:
         out = io.StringIO()
@@ -75,7 +73,6 @@ class Sync(OwnNode, TransactionTestCase):
             self.assertIn("run migrate", sync())
 
     def test_a_copy_of_the_database_changes_nobody(self):
-        self.assertIn("cloakroom.W001", [message.id for message in checks.run_checks()])
         ada = customer("ada")
         with crash_after_commit():
             customer("bob").delete()

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
 from typing import Any
 from uuid import UUID
 from weakref import WeakValueDictionary
@@ -12,7 +13,6 @@ from django.db.models.query import ModelIterable, QuerySet
 
 from .. import CloakroomError, Fields
 from .._errors import hides_variables
-from .._fallback import has_fallback
 from ._order import take_values
 from ._pending import read_current
 from ._stack import callers
@@ -80,11 +80,10 @@ class Batch:
             self._read()
         except SynchronousOnlyOperation:  # the pending writes are in the database, which an event loop may not ask
             with ThreadPoolExecutor(1) as thread:
-                thread.submit(self._read_in_thread, has_fallback.get()).result()
+                thread.submit(copy_context().run, self._read_in_thread).result()
 
-    def _read_in_thread(self, caller_has_fallback: bool) -> None:
+    def _read_in_thread(self) -> None:
         """Borrow the query's connection, which is open already and sees its own transaction."""
-        has_fallback.set(caller_has_fallback)
         connections[self.db] = connection = self._connection
         was_closed = connection.connection is None
         connection.inc_thread_sharing()

@@ -1,9 +1,12 @@
 """The client of the setting CLOAKROOM, and the requests that this app makes with it."""
 
 import functools
+import inspect
+import json
 import os
 import time
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from itertools import islice
 from typing import Any, TypeVar
 from uuid import UUID
@@ -15,6 +18,7 @@ from django.db import connections
 from .. import Cloakroom, CloakroomError, Fields, Hits
 from .._call import Call, Drawn, encode, read_headers
 from .._errors import hides_variables
+from ._actor import current_actor
 
 TEST_NODE = "CLOAKROOM_DJANGO_TEST_NODE"
 """The variable with the address and token of the test node. The workers of a parallel run inherit it."""
@@ -34,6 +38,24 @@ class BadInputError(CloakroomError, BadRequest):
     """What a visitor has typed cannot be stored or searched, so Django answers 400."""
 
 
+@dataclass(frozen=True)
+class Grant:
+    """What the client's token may do."""
+
+    principal: str
+    actions: frozenset[str]
+    fields: frozenset[str]
+    requires_actor: bool
+
+
+class _Client(Cloakroom):
+    def _current_actor(self) -> str | None:
+        """A view keeps its own actor. Otherwise that of the request or job comes before the one in the setting."""
+        if self._owner:
+            return self._actor
+        return current_actor() or self._actor
+
+
 @functools.cache
 def client() -> Cloakroom:
     """Return the process's client. The setting CLOAKROOM has its arguments, beside the options of this app."""
@@ -42,13 +64,48 @@ def client() -> Cloakroom:
 
 @hides_variables
 def connect(**changes: Any) -> Cloakroom:
-    options = {k: v for k, v in getattr(settings, "CLOAKROOM", {}).items() if k not in _OWN_SETTINGS}
+    options = client_options()
     if test_node := os.environ.get(TEST_NODE):
         address, token = test_node.split()
-        return Cloakroom(address, token, purpose=options.get("purpose"))
-    if "addresses" not in options or "sealed" in options:
-        raise ImproperlyConfigured('The setting CLOAKROOM needs "addresses", and does not take "sealed".')
-    return Cloakroom(**{**options, **changes})
+        return _Client(address, token, purpose=options["purpose"])
+    if "addresses" not in options:
+        raise ImproperlyConfigured('The setting CLOAKROOM needs "addresses".')
+    return _Client(**{**options, **changes})
+
+
+@hides_variables
+def client_options() -> dict[str, Any]:
+    """Return the client's arguments from the setting CLOAKROOM."""
+    options = {k: v for k, v in getattr(settings, "CLOAKROOM", {}).items() if k not in _OWN_SETTINGS}
+    known = inspect.signature(Cloakroom).parameters.keys() - {"sealed"}
+    if unknown := options.keys() - known:
+        raise ImproperlyConfigured(f'The setting CLOAKROOM does not take "{min(unknown)}". Delete it.')
+    if not options.get("purpose"):
+        raise ImproperlyConfigured(
+            "Without a purpose, Django would miss everybody who has objected to anything. "
+            'Add CLOAKROOM["purpose"] = "…" to the settings, with a purpose that the schema lists for your fields.'
+        )
+    return options
+
+
+def grant() -> Grant | None:
+    """Return what the token could do within the last minute, or None if the node is of 0.12.0."""
+    return _grant(client(), int(time.monotonic() // 60))
+
+
+@functools.lru_cache(maxsize=1)
+def _grant(node: Cloakroom, _period: int) -> Grant | None:
+    return look_up_token(node)
+
+
+def look_up_token(node: Cloakroom) -> Grant | None:
+    try:
+        body = node._send(Call("GET", "/v1/token", {}, reads=1, expect="principal")).body
+    except CloakroomError as error:
+        if error.code != "method-not-allowed":
+            raise
+        return None
+    return Grant(body["principal"], frozenset(body["actions"]), frozenset(body["fields"]), body["require_actor"])
 
 
 def domain() -> str | None:
@@ -56,7 +113,7 @@ def domain() -> str | None:
 
 
 def real_databases() -> Sequence[str]:
-    """Return the databases whose rows the node's people belong to, if the setting names them."""
+    """Return the databases whose rows the node's people belong to."""
     named = getattr(settings, "CLOAKROOM", {}).get("database") or ()
     return [str(one) for one in (named if isinstance(named, list | tuple) else [named])]
 
@@ -64,6 +121,8 @@ def real_databases() -> Sequence[str]:
 def database_names(db: str) -> list[str]:
     """Return the ways to name a database in the setting, the most exact one first."""
     host, port, name = (connections[db].settings_dict[key] for key in ("HOST", "PORT", "NAME"))
+    if connections[db].vendor == "sqlite":  # a relative path would match the database in every copy of the project
+        return [os.path.abspath(name), str(name)]
     return [f"{host}:{port}/{name}"] * bool(port) + [f"{host}/{name}"] * bool(host) + [str(name)]
 
 
@@ -79,21 +138,26 @@ def other_databases(db: str) -> Iterator[str]:
 
 
 def may_write(db: str) -> bool:
-    return TEST_NODE in os.environ or not real_databases() or bool({*real_databases()} & {*database_names(db)})
+    return TEST_NODE in os.environ or bool({*real_databases()} & {*database_names(db)})
 
 
 def check_may_write(db: str) -> None:
-    if not may_write(db):
-        raise ImproperlyConfigured(
-            f'The people in Cloakroom belong to the database in CLOAKROOM["database"], and this is '
-            f'"{database_names(db)[0]}". Give a copy its own node. Change the setting if the real database has moved.'
-        )
+    if may_write(db):
+        return
+    if not real_databases():
+        raise ImproperlyConfigured(ask_for_database(db))
+    raise ImproperlyConfigured(
+        f'The people in Cloakroom belong to the database in CLOAKROOM["database"], and this is '
+        f'"{database_names(db)[0]}". Give a copy its own node. Change the setting if the real database has moved.'
+    )
 
 
-def check_has_purpose() -> None:
-    """Without a purpose, a look-up by address would miss everybody who has objected to anything."""
-    if not client()._purpose:
-        raise ImproperlyConfigured('A look-up by address needs a purpose. Add "purpose" to the setting CLOAKROOM.')
+def ask_for_database(db: str) -> str:
+    line = f'CLOAKROOM["database"] = {json.dumps(database_names(db)[0])}'
+    return (
+        "The settings must name the real database, so that a copy of it cannot change the real people. "
+        f"If this is the real one, add this line:\n\n    {line}\n"
+    )
 
 
 def schema() -> dict[str, dict[str, Any]]:
@@ -109,7 +173,7 @@ def _schema(node: Cloakroom, _period: int) -> dict[str, dict[str, Any]]:
         if error.code != "denied":
             raise
         return {}
-    return {f["name"]: f for f in fields if not f.get("retired") and node._purpose in (None, *f["purposes"])}
+    return {f["name"]: f for f in fields if not f.get("retired") and node._purpose in f["purposes"]}
 
 
 def states(people: Iterable[UUID]) -> dict[UUID, str]:

@@ -23,6 +23,7 @@ class CloakroomConfig(AppConfig):
 
     def ready(self) -> None:
         import_module(".checks", __package__)
+        import_module("._setting_checks", __package__)
         pre_migrate.connect(_adapt_allauth, sender=self)
         pre_migrate.connect(import_module("._historical", __package__).guard, sender=self)
         import_module("._withheld", __package__).disable_in_forms()

@@ -8,10 +8,10 @@ import django
 from django.apps import apps
 from django.conf import settings
 from django.core import checks
-from django.db import DEFAULT_DB_ALIAS, connections
+from django.db import connections
 
 from . import _withheld
-from ._connection import database_names, real_databases
+from ._connection import real_databases
 from ._pending import tables
 from .fields import personal_fields
 from .models import PersonModel
@@ -23,9 +23,6 @@ _COPYING = "easyaudit", "field_history", "watson", "haystack", "wagtail.search",
 @checks.register(checks.Tags.models)
 def check_project(**_: Any) -> list[checks.CheckMessage]:
     found = [message for model in apps.get_models() if personal_fields(model) for message in _check_model(model)]
-    if "addresses" in getattr(settings, "CLOAKROOM", {}) and not real_databases():
-        hint = f'If this is the real database, add "database": "{database_names(DEFAULT_DB_ALIAS)[0]}" to CLOAKROOM.'
-        found.append(checks.Warning("A copy of the database could change the real people.", hint, id="cloakroom.W001"))
     return [*found, *_check_raise_on_withheld(), *_check_untested()]
 
 
