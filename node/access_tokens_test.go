@@ -61,7 +61,7 @@ func TestATokenLearnsWhatItMayDoAndNothingElse(t *testing.T) {
 		h.call("GET", "/v1/token", "", asDelayed...).want(t, 200, "").
 			wantText(t, `{"principal":"delayed","actions":["deposit","update","schedule-erase"],"fields":["`)
 		h.call("GET", "/v1/token", "", "Authorization", "Bearer token-desk").want(t, 200, "").
-			wantText(t, `{"principal":"desk","actions":["resolve"],"fields":["email"],"require_actor":true}`)
+			wantText(t, `{"principal":"desk","actions":["resolve"],"fields":["display_name"],"require_actor":true}`)
 		h.call("GET", "/v1/token", "", "Authorization", "Bearer unknown").want(t, 401, "unauthenticated")
 	})
 }
