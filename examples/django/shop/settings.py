@@ -20,6 +20,7 @@ TEST_RUNNER = "cloakroom.django.testing.Runner"
 
 INSTALLED_APPS = ["django.contrib.auth", "django.contrib.contenttypes", "cloakroom.django", "shop"]
 MIDDLEWARE = [
+    "cloakroom.django.middleware.ActorMiddleware",
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
     "shop.middleware.NeverCache",
