@@ -131,6 +131,16 @@ test("Django stores no name and no address, and its tokens read none", async () 
   }
 });
 
+test("a sign-up form that is sent twice makes one user", async () => {
+  place.write(
+    "twice.py",
+    `from shop.people import sign_up
+users = [sign_up("Joan Clarke", "clarke@example.org", "a password", "the-key-of-one-form") for _ in range(2)]
+print("the same user:", users[0] == users[1])`,
+  );
+  await enter({ command: "python manage.py shell < twice.py", output: /the same user: True/ });
+});
+
 test("each recipient of nodemailer's mail gets their own, without a way back", async () => {
   const content = Buffer.concat([Buffer.from(`${ADA} `), Buffer.from(Array.from({ length: 256 }, (_, i) => i))]);
   const { rejected } = await connect().sendMail({
