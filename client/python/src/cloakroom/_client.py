@@ -26,6 +26,7 @@ from ._mint import mint, pseudonyms
 from ._node import Node
 from ._options import check_at_least, parse_actor, parse_addresses
 from ._process import PerProcess
+from ._reports import hide_from_django
 from ._resolver import Query, distinct, listed, names, parse_ids
 from ._sealing import Sealing
 from ._search import arrange, only_hit, pages
@@ -117,6 +118,7 @@ class Cloakroom:
         plain_ids: bool = False,
         on_error: OnError | None = None,
     ) -> None:
+        hide_from_django()
         check_at_least(0.001, read_timeout=read_timeout, write_timeout=write_timeout, attempt_timeout=attempt_timeout)
         check_at_least(0, retries=retries)
         bearer = Token(token, token_file, no_token)

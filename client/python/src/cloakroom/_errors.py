@@ -4,6 +4,7 @@ import functools
 import logging
 import math
 import re
+import sys
 import time
 import traceback
 from collections.abc import Callable, Mapping, Sequence
@@ -59,16 +60,17 @@ OnError = Callable[[CloakroomError], object]
 
 
 def hides_variables(function: Callable[_P, _T]) -> Callable[_P, _T]:
-    """Remove the local variables from the frames of an exception, because error reports would show them."""
+    """Remove the local variables from the frames of an exception, for error trackers other than Django's report."""
 
     @functools.wraps(function)
     def call(*args: _P.args, **kwargs: _P.kwargs) -> _T:
+        handled = sys.exc_info()[1]  # clearing its frames would end a coroutine that waits for this call
         try:
             return function(*args, **kwargs)
         except BaseException as error:
             del args, kwargs
             cause: BaseException | None = error
-            while cause:
+            while cause and cause is not handled:
                 traceback.clear_frames(cause.__traceback__)
                 cause = cause.__context__
             raise

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from ._errors import CloakroomError, field_error
+from ._reports import hide_from_django
 
 try:
     from cryptography.exceptions import InvalidTag, UnsupportedAlgorithm
@@ -51,6 +52,7 @@ class Sealer:
     """
 
     def __init__(self, fields: Mapping[str, Field], keys: Iterable[str | bytes | X25519PrivateKey] = ()) -> None:
+        hide_from_django()
         if not fields:
             raise ValueError("fields must name the sealed fields")
         self._labels: dict[str, bytes] = {}
