@@ -10,7 +10,9 @@ from cloakroom import CloakroomError
 from cloakroom.django import _order, _save, client
 
 from .helpers import OwnNode, customer, fresh, requests, rolled_back, sync, usernames
-from .models import Customer, Guest
+from .models import Customer, Guest, Staff
+
+UPSERT = {"update_conflicts": True, "unique_fields": ["pk"], "update_fields": ["points"]}
 
 
 def people(numbers):
@@ -67,8 +69,26 @@ class Bulk(OwnNode, TransactionTestCase):
         first.delete()
         self.assertEqual(Guest.objects.get().last_name, "Noether")
 
-    def test_conflicts_are_warned_of(self):
-        self.assertWarnsRegex(RuntimeWarning, "conflicts", import_people, [1], ignore_conflicts=True)
+    def test_an_upsert_leaves_nobody_without_a_row(self):
+        ada = customer("ada")
+        for options in {"ignore_conflicts": True}, UPSERT, {**UPSERT, "update_fields": ["pseudonym"]}:
+            for model, size in (Customer, None), (Staff, 1):
+                rows = [model(pk=ada.pk + 1, username="bob"), model(pk=ada.pk, username="eve", points=1)]
+                with transaction.atomic(), self.assertRaisesRegex(IntegrityError, "update_or_create"):
+                    model.objects.bulk_create(rows, size, **options)
+                self.assertEqual(list(Customer.objects.values_list("pseudonym", "points")), [(ada.pseudonym, 0)])
+        self.assertEqual(sync(), "ok")
+
+    def test_an_upsert_that_leaves_nobody_behind_works(self):
+        import_people([1], ignore_conflicts=True)
+        ada = Customer.objects.get()
+        ada.points = 1
+        ada.last_name = "King"  # like a column, it is not among the update_fields
+        with transaction.atomic():
+            Customer.objects.bulk_create([ada, *people([2])], **UPSERT)
+            Customer.objects.bulk_create([ada, Customer(pk=ada.pk)], ignore_conflicts=True)
+        rows = [(row.username, row.last_name, row.points) for row in Customer.objects.order_by("pk")]
+        self.assertEqual((rows, sync()), ([("user1", "", 1), ("user2", "", 0)], "ok"))
 
     def beside_an_import(self, name, commits):
         """Sign up during a large import, which ends when the sign-up is over or waits for a lock."""

@@ -1,14 +1,20 @@
 """The ways in which Django copies rows: other databases, serializers and values()."""
 
+import io
 import warnings
+from unittest import mock
 
 from django.core import serializers
-from django.core.management import call_command
+from django.core.exceptions import FieldError
+from django.core.management import CommandError, call_command
 from django.db import NotSupportedError, connections, transaction
+from django.db.models import Count, Exists
 from django.test import TransactionTestCase, override_settings
 
+from cloakroom.django._natural_keys import guard
+
 from .helpers import OwnNode, customer, fresh
-from .models import Customer, Guest, Order
+from .models import Customer, Guest, Member, Order, Staff
 
 
 class Copies(OwnNode, TransactionTestCase):
@@ -57,15 +63,56 @@ class Copies(OwnNode, TransactionTestCase):
         next(serializers.deserialize("json", serializers.serialize("json", rows, fields=["points"]))).save()
         self.assertEqual(Customer.objects.get().last_name, "Lovelace")
 
-    def test_what_leaks_or_leaves_out_values_warns(self):
-        order = Order.objects.create(customer=(ada := customer("ada")))
-        with warnings.catch_warnings(action="error"):
-            self.assertEqual(ada.natural_key(), ("ada",))
-            list(Customer.objects.values("pseudonym"))
-            list(Order.objects.values())
-            Customer.objects.filter(order__pk=order.pk).update(points=1)
-        with self.assertWarnsRegex(RuntimeWarning, "natural key"):
-            serializers.serialize("json", [order], use_natural_foreign_keys=True)
-        self.assertWarnsRegex(RuntimeWarning, "leaves out", list, Customer.objects.values())
-        self.assertWarnsRegex(RuntimeWarning, "leaves out", list, Customer.objects.values_list())
+    def test_values_without_columns_raises(self):
+        order = Order.objects.create(customer=customer("ada"))
+        rows = Customer.objects.all()
+        for refused in (
+            rows.values(),
+            rows.values_list(named=True),
+            rows.values().annotate(orders=Count("order")),
+            rows.union(rows).values(),
+            rows.values().union(rows.values()),
+            Staff.objects.values_list(),
+            Member.objects.values(),
+        ):
+            self.assertRaisesRegex(FieldError, "Name the columns", list, refused)
+        for allowed in (
+            rows.values("pseudonym"),
+            rows.union(rows),
+            rows.union(rows).values("pk"),
+            rows.filter(Exists(rows.values())),
+            Order.objects.filter(customer__in=rows),
+            Order.objects.values(),
+        ):
+            self.assertEqual((allowed.count(), allowed.exists(), len(allowed)), (1, True, 1))
+        self.assertEqual((rows.values().count(), rows.values().distinct()[:5].count()), (1, 1))
+        self.assertTrue(rows.values().exists())
+        self.assertEqual(rows.filter(order__pk=order.pk).update(points=1), 1)
+
+    def test_a_dump_refuses_a_natural_key_with_a_value(self):
+        ada = customer("ada")
+        order = Order.objects.create(customer=ada)
+        self.assertEqual(ada.natural_key(), ("ada",))
+        for format in "json", "xml":
+            with self.assertRaisesRegex(serializers.base.SerializationError, "natural key"):
+                serializers.serialize(format, [order], use_natural_foreign_keys=True)
+        with self.assertRaisesRegex(CommandError, "--natural-foreign"):
+            call_command("dumpdata", "features.Order", natural_foreign=True, stdout=io.StringIO())
+
+    def test_a_natural_key_counts_by_what_it_reads(self):
+        guest = Guest.objects.create(host=customer("ada"), last_name="King")
+        order = Order.objects.create(customer=guest.host)
+        order.guests.add(guest)
+
+        def dump(natural_key):
+            with mock.patch.object(Guest, "natural_key", guard(natural_key), create=True):
+                options = {"fields": ["guests"], "use_natural_foreign_keys": True}
+                return serializers.serialize("python", [order], **options)[0]["fields"]["guests"]
+
+        self.assertEqual(dump(lambda row: (row.host.points, "King")), [(0, "King")])
+        for natural_key in [lambda row: (row.last_name.lower(),), lambda row: (row.host.email,)]:
+            self.assertRaises(serializers.base.SerializationError, dump, natural_key)
+
+    def test_flush_warns(self):
+        customer("ada")
         self.assertWarnsRegex(RuntimeWarning, "erases nobody", call_command, "flush", interactive=False)

@@ -128,8 +128,6 @@ class Values(TestCase):
         rows = Customer.objects.filter(last_name__in=["Lovelace"], last_name__icontains="ovel")
         self.assertNotIn(b"ovel", pickle.dumps([ada, rows]))
         self.assertEqual(pickle.loads(pickle.dumps(rows)).filter(points=0).get(), ada)
-        ada.last_name = "King"
-        self.assertWarnsRegex(RuntimeWarning, "unsaved", pickle.dumps, ada)
 
     def test_a_save_does_not_clear_what_a_restriction_hid(self):
         ada = customer("ada", "Lovelace")

@@ -1,4 +1,5 @@
 import copy
+import io
 import os
 from importlib import import_module
 from unittest import mock
@@ -7,6 +8,8 @@ import yaml
 from django.apps import apps
 from django.contrib import admin
 from django.core import checks, mail
+from django.core.management import call_command
+from django.core.management.base import SystemCheckError
 from django.db import models
 from django.test import TestCase, override_settings
 from django.test.utils import isolate_apps
@@ -70,9 +73,18 @@ class Packages(TestCase):
             [found.id for found in _check_model(type("History", (models.Model,), body))], ["cloakroom.E002"]
         )
 
-    def test_packages_that_copy_values_are_warned_of(self):
+    def test_a_silenced_error_lets_the_project_start(self):
+        call_command("check", stdout=io.StringIO())
+        with override_settings(SILENCED_SYSTEM_CHECKS=[]):
+            self.assertRaisesRegex(SystemCheckError, '"cloakroom.W004" to SILENCED', call_command, "check")
+
+    def test_packages_that_copy_values_are_errors(self):
         def found():
-            return {message.id[-4:]: message.msg for message in checks.run_checks() if message.id > "cloakroom.W006"}
+            messages = [message for message in checks.run_checks() if message.id >= "cloakroom.W006"]
+            for message in messages:
+                self.assertEqual(message.is_serious(), message.id != "cloakroom.W007")
+                self.assertEqual(message.is_serious(), f'"{message.id}" to SILENCED_SYSTEM_CHECKS' in message.hint)
+            return {message.id[-4:]: message.msg for message in messages}
 
         self.assertEqual(found(), {})
         with mock.patch("django.VERSION", (7, 0, 0, "final", 0)):
@@ -81,6 +93,8 @@ class Packages(TestCase):
             self.assertIn("watson", found()["W008"])
         with mock.patch.object(Customer._meta.get_field("password"), "_populate_from", ["last_name"], create=True):
             self.assertIn("password copies", found()["W010"])
+        with mock.patch.object(vars(Guest)["last_name"], "tracker_attname", "tracker", create=True):
+            self.assertIn("FieldTracker", found()["W006"])
         with self.modify_settings(INSTALLED_APPS={"append": "auditlog"}):
             self.addCleanup(admin.site.unregister, apps.get_model("auditlog.LogEntry"))
             registry = import_module("auditlog.registry").auditlog

@@ -177,9 +177,7 @@ class ReplaceWithheld(Grants, TransactionTestCase):
         row.full_clean()
         cached = pickle.loads(pickle.dumps(row))
         cached.last_name = row.last_name = DEFAULT
-        with self.assertWarnsRegex(RuntimeWarning, "unsaved"):
-            queued = pickle.loads(pickle.dumps(row))
-        for one in copy.copy(row), copy.deepcopy(row), cached, queued:
+        for one in copy.copy(row), copy.deepcopy(row), cached:
             with self.writes_nothing():
                 one.save()
 

@@ -1,7 +1,7 @@
 """How an instance reads, saves and copies its personal values."""
 
 import copy
-import warnings
+import pickle
 from collections.abc import Iterable, Sequence
 from types import MappingProxyType
 from typing import Any
@@ -117,11 +117,12 @@ class Person(models.Model):
                 self._snapshot = self._batch.add(self._origin)
 
     def __getstate__(self) -> dict[str, Any]:
-        """Leave out the stored values, so that no cache or task queue keeps them."""
-        if unsaved := {field.name for field in self._changes()}:
-            text = f"The pickle of a {self._meta.label} has the unsaved values of {sorted(unsaved)}. Save it first."
-            warnings.warn(text, RuntimeWarning, stacklevel=3)
-        left_out = {field.name for field in personal_fields(self)} - unsaved
+        """Leave out the values, so that no cache or task queue keeps them. A field that was emptied stays empty."""
+        changes = {field.name: value is not None for field, value in self._changes().items()}
+        if unsaved := sorted(name for name, has_value in changes.items() if has_value):
+            text = f"The pickle of a {self._meta.label} would hold the unsaved values of {unsaved}. Save it first."
+            raise pickle.PicklingError(text)
+        left_out = {field.name for field in personal_fields(self)} - changes.keys()
         left_out |= {"_batch", "_snapshot", "_stored"}
         return {name: value for name, value in super().__getstate__().items() if name not in left_out}
 

@@ -5,6 +5,7 @@ import operator
 import re
 import unicodedata
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
@@ -51,6 +52,14 @@ def find(
         raise
 
 
+@dataclass(frozen=True)
+class _Matches:
+    """Takes the place of a condition's values in a pickle."""
+
+    people: tuple[UUID, ...]
+    has_empty: bool  # "" was in the list of `in`
+
+
 class PersonalLookup(models.Lookup):
     """Finds the people who have one of the values. Case never counts."""
 
@@ -87,6 +96,9 @@ class PersonalLookup(models.Lookup):
         return f"({sql} OR {row} IS NOT NULL AND NOT ({others}))", (*params, *more)
 
     def get_prep_lookup(self) -> Any:
+        if isinstance(self.rhs, _Matches):
+            self._found = list(self.rhs.people)
+            return [""] * self.rhs.has_empty if self.lookup_name == "in" else "?"
         return list(self.rhs) if self.lookup_name == "in" and self.rhs_is_direct_value() else self.rhs
 
     def _values(self) -> list[Any]:
@@ -164,12 +176,16 @@ class PersonalLookup(models.Lookup):
         return copy.copy(self)
 
     @hides_variables
+    def without_values(self) -> Any:
+        """Return a right-hand side that finds the people who match now, so that a cached queryset holds no value."""
+        if self.lookup_name == "isnull" or self.rhs == "":
+            return self.rhs
+        people = self._found if self._found is not None else self._find(self.lhs.target.model._base_manager.db)
+        return _Matches(tuple(people), self.lookup_name == "in" and "" in self.rhs)
+
     def __reduce__(self) -> Any:
-        """Pickle the people who match now, so that a cached queryset holds no value."""
-        state = {"lhs": self.lhs, "rhs": self.rhs, "_found": self._found, "bilateral_transforms": []}
-        if self.lookup_name != "isnull" and self._found is None and self.rhs != "":
-            state["_found"] = self._find(self.lhs.target.model._base_manager.db)
-            state["rhs"] = [""] * ("" in self.rhs) if self.lookup_name == "in" else "?"
+        clean = type(self)(self.lhs, self.without_values())
+        state = {"lhs": self.lhs, "rhs": clean.rhs, "_found": clean._found, "bilateral_transforms": []}
         return _restore, (self.lookup_name, state)
 
 

@@ -1,10 +1,9 @@
 """The pseudonym's column. It is the only code of ours that `bulk_create`, `values` and the serializers call."""
 
-import functools
-import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any
 
+from django.core.exceptions import FieldError
 from django.core.serializers.base import SerializationError, Serializer
 from django.db import models, router, transaction
 from django.db.models.sql.compiler import SQLInsertCompiler
@@ -12,6 +11,7 @@ from django.db.models.sql.compiler import SQLInsertCompiler
 from ._instance import Person
 from ._pending import check_not_moved
 from ._stack import callers
+from ._upsert import in_table
 from .fields import personal_fields
 
 
@@ -32,19 +32,15 @@ class PseudonymField(models.UUIDField):
             if not compiler:
                 _insert(row._state.db or router.db_for_write(type(row), instance=row), [row])
             elif row is compiler.query.objs[0]:
-                if compiler.query.on_conflict:
-                    _warn(
-                        f"bulk_create() stores a person even if their {row._meta.label} conflicts with a row, and "
-                        "that row keeps its personal values. Use update_or_create() or get_or_create()."
-                    )
-                _insert(compiler.connection.alias, compiler.query.objs)
+                _insert(compiler.connection.alias, compiler.query.objs, upsert=bool(compiler.query.on_conflict))
         return row.pseudonym
 
     def select_format(self, compiler: Any, sql: str, params: Any) -> Any:
         query = compiler.query
-        if self.name in query.values_select and query.selected is None and issubclass(query.model, Person):
-            _warn(
-                f"values() leaves out the personal fields of {query.model._meta.label}. Name the columns that you "
+        has_no_columns = self.name in query.values_select and query.selected is None
+        if has_no_columns and not query.subquery and issubclass(query.model, Person):
+            raise FieldError(
+                f"values() cannot return the personal fields of {query.model._meta.label}. Name the columns that you "
                 "want, or read the instances."
             )
         return super().select_format(compiler, sql, params)
@@ -52,7 +48,7 @@ class PseudonymField(models.UUIDField):
     @property
     def serialize(self) -> bool:
         """A serializer writes the pseudonym in place of the personal values, so it must not leave it out."""
-        chosen = (serializer := _serializer()) and serializer.selected_fields
+        chosen = (serializer := running_serializer()) and serializer.selected_fields
         if chosen and self.name not in chosen and any(field.name in chosen for field in personal_fields(self.model)):
             raise SerializationError(
                 f'A serializer cannot write the personal fields of {self.model._meta.label}. Add "pseudonym" to '
@@ -65,18 +61,7 @@ class PseudonymField(models.UUIDField):
         self._serialize = value
 
 
-def warn_of_natural_keys(natural_key: Callable[[Any], Any]) -> Callable[[Any], Any]:
-    @functools.wraps(natural_key)
-    def call(row: Any) -> Any:
-        key = natural_key(row)
-        if _serializer() and any(f.name in vars(row) and vars(row)[f.name] in key for f in personal_fields(row)):
-            _warn(f"The natural key of {row._meta.label} puts a personal value into the output. Use primary keys.")
-        return key
-
-    return call
-
-
-def _insert(db: str, rows: Sequence[Person]) -> None:
+def _insert(db: str, rows: Sequence[Person], upsert: bool = False) -> None:
     if not transaction.get_connection(db).in_atomic_block:
         raise transaction.TransactionManagementError("bulk_create() of people needs transaction.atomic().")
     nullable = [field.cloakroom_field for field in personal_fields(rows[0]) if field.null]
@@ -84,15 +69,13 @@ def _insert(db: str, rows: Sequence[Person]) -> None:
         row._check_may_replace()  # before an earlier row stores anything
     for row in rows:
         row._detach_copy(db, None)
-        if row.pseudonym:
+    conflicting = in_table(db, rows) if upsert else ()  # they keep their values, like columns outside update_fields
+    for row in rows:
+        if row.pseudonym and row._person() not in conflicting:
             row._store(db, None, insert=True)
     rows[0]._store_new(db, [row for row in rows if not row.pseudonym], insert=True)
     check_not_moved(db, rows[0], nullable if any(row.pseudonym for row in rows) else ())
 
 
-def _serializer() -> Any:
+def running_serializer() -> Any:
     return next((one for one in callers("serialize") if isinstance(one, Serializer)), None)
-
-
-def _warn(text: str) -> None:
-    warnings.warn(text, RuntimeWarning, stacklevel=2)

@@ -13,6 +13,7 @@ from django.core.signals import setting_changed
 from django.db import connections, migrations
 from django.db.models.signals import post_migrate, pre_migrate
 
+from .._reports import hide_from_django
 from ._connection import TEST_NODE, client, may_write
 
 
@@ -27,6 +28,10 @@ class CloakroomConfig(AppConfig):
         pre_migrate.connect(_adapt_allauth, sender=self)
         pre_migrate.connect(import_module("._historical", __package__).guard, sender=self)
         import_module("._withheld", __package__).disable_in_forms()
+        import_module("._natural_keys", __package__).guard_all()
+        import_module("._pickles", __package__).guard_queries()
+        import_module("._upsert", __package__).guard_inserts()
+        hide_from_django()
         setting_changed.connect(_reconnect)
         post_migrate.connect(_finish_migrations, sender=self)
 

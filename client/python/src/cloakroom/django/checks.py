@@ -43,7 +43,13 @@ def _check_untested() -> Iterator[checks.CheckMessage]:
         yield checks.Warning(f"cloakroom.django is not tested with {name}.", hint, id="cloakroom.W007")
     for app in filter(apps.is_installed, _COPYING):
         text = f"{app} can copy personal values to where no erasure reaches them."
-        yield checks.Warning(text, "Keep the personal fields out of it, and silence this check.", id="cloakroom.W008")
+        yield _error(text, "Keep the personal fields out of it.", None, "cloakroom.W008")
+
+
+def _error(text: str, remedy: str, model: Any, id: str) -> checks.CheckMessage:
+    """An id can begin with W, because projects have it in their settings."""
+    hint = f'{remedy} To go on with this risk, add "{id}" to SILENCED_SYSTEM_CHECKS.'
+    return checks.Error(text, hint, model, id)
 
 
 def _check_model(model: Any) -> Iterator[checks.CheckMessage]:
@@ -54,17 +60,16 @@ def _check_model(model: Any) -> Iterator[checks.CheckMessage]:
         return
     if tracked := [name for name in names if hasattr(vars(model).get(name), "tracker_attname")]:
         text = f"A FieldTracker reads {tracked} with a request for each row, and keeps them in pickles and caches."
-        yield checks.Warning(text, "Name only other fields in its `fields`.", model, "cloakroom.W006")
+        yield _error(text, "Name only other fields in its `fields`.", model, "cloakroom.W006")
     revisions: Any = apps.is_installed("reversion") and import_module("reversion.revisions")
     if revisions and revisions.is_registered(model) and {*names} & {*revisions._get_options(model).fields}:
-        level = checks.ERROR if real_databases() else checks.WARNING  # a project for 0.4.0 must still start
         text = "django-reversion neither saves nor restores the fields that are in Cloakroom."
-        yield checks.CheckMessage(level, text, f"Register the model with exclude={names}.", model, "cloakroom.E003")
+        yield _error(text, f"Register the model with exclude={names}.", model, "cloakroom.E003")
     for field in model._meta.concrete_fields:  # the slugs of django-extensions and django-autoslug
         source = getattr(field, "_populate_from", None) or getattr(field, "populate_from", None)
         if any(one in names for one in (source if isinstance(source, list | tuple) else [source])):
             text = f"{field.name} copies a personal value into the table, where no erasure reaches it."
-            yield checks.Warning(text, "Populate it from another field.", model, "cloakroom.W010")
+            yield _error(text, "Populate it from another field.", model, "cloakroom.W010")
     auditlog: Any = apps.is_installed("auditlog") and import_module("auditlog.registry").auditlog
     if auditlog and auditlog.contains(model):
         chosen = auditlog.get_model_fields(model)
@@ -72,13 +77,11 @@ def _check_model(model: Any) -> Iterator[checks.CheckMessage]:
             n for n in names if n in (chosen["include_fields"] or names) and n not in chosen["exclude_fields"]
         ]:
             text = f"django-auditlog copies {logged} into its table, where no erasure reaches them."
-            yield checks.Warning(text, f"Register the model with exclude_fields={names}.", model, "cloakroom.W009")
+            yield _error(text, f"Register the model with exclude_fields={names}.", model, "cloakroom.W009")
     if apps.is_installed("allauth.account") and model._meta.label_lower == settings.AUTH_USER_MODEL.lower():
         text = "allauth keeps addresses in the table account_emailaddress, and profiles in socialaccount_socialaccount."
-        hint = (
-            "Deleting the user deletes them, but an erasure in Cloakroom does not. Silence this check to accept that."
-        )
-        yield checks.Warning(text, hint, model, "cloakroom.W004")
+        hint = "Erase a user only with delete(), because an erasure in Cloakroom does not reach these tables."
+        yield _error(text, hint, model, "cloakroom.W004")
         if getattr(settings, "ACCOUNT_USER_MODEL_USERNAME_FIELD", "username") in names:
             text = "allauth cannot make up a username that is in Cloakroom."
             yield checks.Warning(text, "Ask for one at each sign-up, or keep it in the table.", model, "cloakroom.W005")

@@ -12,7 +12,7 @@ from django.db.models import signals
 from . import _commit, _historical, _pending, _save
 from ._batch import keep_values
 from ._instance import Person, PersonOptions, add_attribute
-from ._pseudonym import PseudonymField, warn_of_natural_keys
+from ._pseudonym import PseudonymField
 from .fields import make_personal, stored_names
 
 
@@ -72,8 +72,6 @@ def _prepare(sender: Any, **_: Any) -> None:
             sender._own_str = own
     else:
         sender._own_str, sender.__str__ = sender.__str__, PersonModel.__str__
-    if hasattr(sender, "natural_key"):
-        sender.natural_key = warn_of_natural_keys(sender.natural_key)
     if sender._meta.concrete_model is table:  # a child table's delete sends the parent's signal too
         signals.pre_delete.connect(_erase, sender)
 
