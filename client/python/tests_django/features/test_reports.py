@@ -60,7 +60,7 @@ class Reports(OwnNode, TransactionTestCase):
         calls = {
             "update": lambda: Customer.objects.update(last_name=NAME),
             "bulk_create": transaction.atomic(lambda: Customer.objects.bulk_create([Customer(**REFUSED)])),
-            "acreate": lambda: async_to_sync(Customer.objects.acreate)(**REFUSED),
+            "acreate": lambda: async_to_sync(Customer.objects.all().acreate)(**REFUSED),
             "validator": lambda: Customer._meta.get_field("email").run_validators(NAME),
             "deposit": lambda: client().deposit(REFUSED),
             "not JSON": lambda: client().deposit({"last_name": NAME, "address": object()}),
