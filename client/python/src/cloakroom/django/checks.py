@@ -11,7 +11,6 @@ from django.core import checks
 from django.db import connections
 
 from . import _withheld
-from ._connection import real_databases
 from ._pending import tables
 from .fields import personal_fields
 from .models import PersonModel
