@@ -1,4 +1,4 @@
-"""Edits an account of a released example shop under three grants. test_narrow_tokens.py runs it in the shop's shell."""
+"""Edits an account of a released example shop under some grants. test_narrow_tokens.py runs it in the shop's shell."""
 
 import os
 import re
@@ -15,11 +15,13 @@ browser = Client(SERVER_NAME="localhost")
 stored = {"display_name": "Nora", "email": "nora@example.org"}
 assert browser.post("/sign-up", {**stored, "password": "secret"}).status_code == 302
 
-for grant, typed in (
-    ("whole", {"display_name": "Nora Berg", "email": "berg@example.org"}),
-    ("narrow", {"email": "lind@example.org"}),
-    ("names", {"display_name": "Nora Lind"}),
-):
+edits = {
+    "whole": {"display_name": "Nora Berg", "email": "berg@example.org"},
+    "narrow": {"email": "lind@example.org"},
+    "names": {"display_name": "Nora Lind"},
+}
+for grant in os.environ["GRANTS"].split():
+    typed = edits[grant]
     token = Path(os.environ["TOKENS"], grant).read_text().strip()
     with override_settings(CLOAKROOM={**settings.CLOAKROOM, "token": token}):
         page = browser.get("/")

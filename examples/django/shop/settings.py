@@ -12,7 +12,6 @@ CLOAKROOM = {
     "addresses": environ["CLOAKROOM_ADDR"],
     "token": environ["CLOAKROOM_TOKEN"],
     "purpose": "shop",
-    "raise_on_withheld": True,  # Customer.profile() catches the error, and leaves the field out
     # In production, write the database's name literally, so that a staging copy cannot change real people.
     "database": DATABASES["default"]["NAME"],
 }

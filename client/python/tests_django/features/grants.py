@@ -29,7 +29,6 @@ LONG_NAMES = [f"a_field_with_a_long_name_{n}" for n in range(12)]
 class Grants:
     """Runs each test under the whole grant, with the superuser Ada Voss."""
 
-    raise_on_withheld: object = False
     databases = frozenset(["default", "archive"])
 
     @classmethod
@@ -67,8 +66,6 @@ class Grants:
         purpose = name if name in ("support", "billing") else "shop"
         options = {"addresses": self.address, "token_file": self.folder / name, "purpose": purpose}
         options["database"] = both_databases()
-        if self.raise_on_withheld:
-            options["raise_on_withheld"] = self.raise_on_withheld
         with override_settings(CLOAKROOM=options), mock.patch.dict(_refused):
             yield
 

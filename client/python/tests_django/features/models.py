@@ -37,6 +37,9 @@ class Guest(PersonModel):
     class Meta:
         ordering = ("last_name",)
 
+    def __str__(self):
+        return self.last_name
+
 
 class Order(models.Model):
     customer = models.ForeignKey(Customer, null=True, on_delete=models.CASCADE)
@@ -44,6 +47,15 @@ class Order(models.Model):
 
     def __str__(self):
         return f"Order of {self.customer}"
+
+
+class Visit(models.Model):
+    customer = models.ForeignKey(Customer, on_delete=models.CASCADE)
+    reason = models.CharField(max_length=30)
+    first = models.ForeignKey("self", null=True, blank=True, on_delete=models.CASCADE, related_name="later")
+
+    def __str__(self):
+        return f"{self.reason} for {self.customer.last_name}"
 
 
 class _Trimming(models.query_utils.DeferredAttribute):

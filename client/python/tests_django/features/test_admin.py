@@ -1,11 +1,15 @@
 import re
 
+from django.contrib import admin
 from django.contrib.admin.models import LogEntry
 from django.core import mail
 from django.test import TestCase
 
+from cloakroom.django.admin import PersonAdmin
+from cloakroom.django.forms import PersonChoiceField
+
 from .helpers import customer, fresh, requests, usernames
-from .models import Customer, Guest, Order
+from .models import Customer, Guest, Order, PersonContact
 
 LIST = "/admin/features/customer/"
 
@@ -50,6 +54,15 @@ class Admin(TestCase):
         page = self.client.get("/admin/features/order/add/")
         self.assertContains(page, ">bob</option>")
         self.assertContains(page, ">Noether</option>")
+
+    def test_a_model_without_str_shows_its_label(self):
+        PersonContact.objects.create(username="TX-998877")
+        row = PersonContact.objects.get()
+        [column] = PersonAdmin(PersonContact, admin.AdminSite()).get_list_display(None)
+        with requests() as calls:
+            [(_, choice)] = PersonChoiceField(PersonContact.objects, empty_label=None).choices
+            self.assertEqual([row.get_display_name(), column(row), choice], [str(row)] * 3)
+        self.assertEqual(calls, [])
 
     def test_the_history_and_the_cookies_get_no_name(self):
         form = {"username": "grace", "password1": "x7!kq", "password2": "x7!kq", "usable_password": "true"}

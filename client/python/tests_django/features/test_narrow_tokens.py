@@ -12,15 +12,17 @@ from pathlib import Path
 from unittest import SkipTest, mock
 
 from django import forms
-from django.contrib.auth.password_validation import UserAttributeSimilarityValidator
+from django.contrib import admin
+from django.contrib.auth.password_validation import UserAttributeSimilarityValidator, validate_password
 from django.contrib.auth.tokens import default_token_generator
 from django.test import TransactionTestCase, override_settings
 
+from cloakroom import CloakroomError
 from cloakroom.django._connection import WITHHELD, read
 
 from .grants import LONG_NAMES, Grants
 from .helpers import customer, fresh, requests
-from .models import Customer
+from .models import Customer, Order, Visit
 
 VALUES = {"last_name": "Voss", "email": "ada@example.org"}
 
@@ -75,13 +77,13 @@ class NarrowTokens(Grants, TransactionTestCase):
             row = query[0]
             row.first_name = "Ida"
             row.full_clean()
+            validate_password("a long password", row, [UserAttributeSimilarityValidator()])
             UserAttributeSimilarityValidator().validate("a long password", row)
             default_token_generator.make_token(row)
             row.save()
             row.save(update_fields=VALUES)
             row.refresh_from_db()
-            self.assertEqual(forms.model_to_dict(row, VALUES), seen)
-        rows.update_or_create(pk=self.ada.pk, defaults=seen)
+            self.assertEqual(forms.modelform_factory(Customer, fields=list(VALUES))(instance=row).initial, seen)
 
     @under_each_token
     def test_a_model_form_disables_the_field(self, seen: dict[str, str]) -> None:
@@ -110,13 +112,44 @@ class NarrowTokens(Grants, TransactionTestCase):
         typed |= dict.fromkeys(["is_active", "is_staff", "is_superuser"], "on")
         self.assertRedirects(self.client.post(page, typed), "/admin/features/customer/")
 
-    @override_settings(ROOT_URLCONF="features.api")
-    @under_each_token
-    def test_rest_framework_takes_back_what_it_has_shown(self, seen: dict[str, str]) -> None:
-        [shown] = self.client.get("/customers/").json()
-        self.assertEqual({name: shown[name] for name in seen}, seen)
-        for send, body in (self.client.put, shown), (self.client.patch, {"first_name": "Ida"}):
-            self.assertEqual(send(f"/customers/{self.ada.pk}/", body, "application/json").status_code, 200)
+    def test_the_admins_other_pages_skip_the_field(self) -> None:
+        visit = Visit.objects.create(customer=self.ada, reason="Repair")
+        Order.objects.create(customer=self.ada)
+        self.client.force_login(self.ada)
+        customers = admin.site.get_model_admin(Customer)
+        self.enterContext(mock.patch.object(customers, "readonly_fields", ["last_name"]))
+        self.enterContext(mock.patch.object(customers, "list_display", ["last_name", lambda row: row.last_name]))
+        self.enterContext(mock.patch.object(Customer, "get_short_name", lambda row: row.last_name))
+        pages = ["customer/", "order/", "visit/", "visit/add/", f"customer/{self.ada.pk}/password/"]
+        for row in f"customer/{self.ada.pk}", f"visit/{visit.pk}":
+            pages += [f"{row}/change/", f"{row}/history/", f"{row}/delete/"]
+        with self.grant("billing"):
+            for page in pages:
+                self.assertNotContains(self.client.get(f"/admin/features/{page}"), "Voss", msg_prefix=page)
+            self.assertEqual(self.client.post(f"/admin/features/{pages[-1]}", {"post": "yes"}).status_code, 302)
+
+    def test_an_action_of_the_admin_raises(self) -> None:
+        def export(_admin: object, _request: object, rows: list[Customer]) -> None:
+            rows[0].get_full_name()
+
+        self.client.force_login(self.ada)
+        self.enterContext(mock.patch.object(admin.site.get_model_admin(Customer), "actions", [export]))
+        with self.grant("billing"), self.refused(), self.assertLogs("django.request"):
+            self.client.post("/admin/features/customer/", {"action": "export", "_selected_action": self.ada.pk})
+
+    def test_logins_work(self) -> None:
+        self.ada.set_password("secret")
+        self.ada.save()
+        allauth = {"AUTHENTICATION_BACKENDS": ["allauth.account.auth_backends.AuthenticationBackend"]}
+        allauth |= {"ROOT_URLCONF": "features.api", "ACCOUNT_LOGIN_METHODS": {"username"}}
+        form = {"username": "ada", "login": "ada", "password": "secret"}
+        for grant in "narrow", "support":
+            for page, changes in ("/admin/login/", {}), ("/accounts/login/", allauth):
+                with self.subTest(grant=grant, page=page), self.grant(grant), override_settings(**changes):
+                    self.client.logout()
+                    self.client.post(page, form)
+                    self.assertIn("_auth_user_id", self.client.session)
+        self.assert_nothing_lost()
 
     def test_a_required_field_passes_validation(self) -> None:
         field = next(field for field in Customer._meta.fields if field.name == "email")
@@ -134,20 +167,12 @@ class NarrowTokens(Grants, TransactionTestCase):
             forms.modelform_factory(Customer, Box, ["last_name"])({}, instance=fresh(self.ada)).save()
         self.assert_nothing_lost()
 
-    def test_a_list_takes_one_request_and_warns_once(self) -> None:
+    def test_a_list_takes_one_request(self) -> None:
         customer("bob", "Berg")
-        with self.grant("narrow"), self.assertLogs("cloakroom") as logs, requests() as calls:
-            self.assertEqual([row.last_name for row in Customer.objects.all()], ["", ""])
-        self.assertEqual((len(calls), len(logs.output)), (1, 1))
-        self.assertIn("withholds last_name", logs.output[0])
-
-    def test_clearing_the_field_warns(self) -> None:
-        with self.grant("narrow"), self.assertLogs("cloakroom") as logs:
-            row = fresh(self.ada)
-            row.last_name = ""
-            row.save()
-        self.assertIn("withholds last_name", logs.output[0])
-        self.assert_nothing_lost()
+        with self.grant("narrow"), requests() as calls:
+            for row in Customer.objects.all():
+                self.assertRaises(CloakroomError, getattr, row, "last_name")
+        self.assertEqual(len(calls), 1)
 
     def test_a_wider_grant_writes_only_what_is_assigned(self) -> None:
         with self.grant("narrow"):
@@ -163,15 +188,6 @@ class NarrowTokens(Grants, TransactionTestCase):
             row.save()
             self.assertEqual(fresh(row).last_name, value)
 
-    def test_a_copy_lacks_the_field(self) -> None:
-        with self.grant("support"):
-            row = fresh(self.ada)
-            row.pk = None
-            row.username = "twin"
-            row.save()
-        self.assertEqual(forms.model_to_dict(fresh(row), VALUES), {"last_name": "Voss", "email": ""})
-        self.assert_nothing_lost()
-
     def test_a_cut_list_tells_withheld_fields_from_empty_ones(self) -> None:
         people = [self.ada.pseudonym, customer("bob").pseudonym]
         with self.grant("narrow"), requests() as calls:
@@ -181,7 +197,11 @@ class NarrowTokens(Grants, TransactionTestCase):
         self.assertEqual(len(calls), 3)
 
     def test_the_released_shops_run_unchanged(self) -> None:
-        for release, commit in ("0.7.0", "d6e24556"), ("0.8.0", "7b6084f1"):
+        """The page of 0.7.0 reads the address, which the grant "names" withholds."""
+        for release, commit, grants in (
+            ("0.7.0", "d6e24556", "whole narrow"),
+            ("0.8.0", "7b6084f1", "whole narrow names"),
+        ):
             with self.subTest(release), tempfile.TemporaryDirectory() as shop:
                 unpack = ["tar", "-xC", shop, "--strip-components=2", "examples/django"]
                 subprocess.run(unpack, input=released_source(commit), check=True)
@@ -190,6 +210,7 @@ class NarrowTokens(Grants, TransactionTestCase):
                     "SHOP_DATA": shop,
                     "CLOAKROOM_ADDR": self.address,
                     "CLOAKROOM_TOKEN": (self.folder / "whole").read_text().strip(),
+                    "GRANTS": grants,
                     "TOKENS": str(self.folder),
                 }
                 visit = [sys.executable, "manage.py", "shell", "-c", Path("released_shop_use.py").read_text()]

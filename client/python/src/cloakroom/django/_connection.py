@@ -29,7 +29,7 @@ MAX_PEOPLE = 20_000
 WITHHELD = frozenset[str]()
 """Stands for a value that the token may not read. No JSON value equals it, and it sorts like an empty one."""
 
-_OWN_SETTINGS = "domain", "database", "raise_on_withheld"
+_OWN_SETTINGS = "domain", "database"
 _T = TypeVar("_T")
 _refused: dict[Cloakroom, float] = {}  # when to try the action "read" again
 
@@ -228,8 +228,8 @@ def _whole_list(person: str, fields: Sequence[str], withheld: Sequence[str]) -> 
 def get(person: UUID, fields: Collection[str] = ()) -> dict[str, Any] | None:
     """Return a person's `fields` and `version`, or {} if there is no such person, or None if the token may not ask.
 
-    `renew` lists the fields whose renewal is due, or has "*" if any may be. After a refusal, do not ask again for a
-    minute.
+    A withheld field has the value WITHHELD. `renew` lists the fields whose renewal is due, or has "*" if any may be.
+    After a refusal, do not ask again for a minute.
     """
     if time.monotonic() < _refused.get(client(), 0):
         return None
@@ -243,7 +243,8 @@ def get(person: UUID, fields: Collection[str] = ()) -> dict[str, Any] | None:
             raise
         _refused[client()] = time.monotonic() + 60
         return None
-    return {**answer.body, "renew": (answer.renew or "*").split(",")}
+    marked = mark_withheld({person: answer.body["fields"]}, fields, answer.withheld)
+    return {**answer.body, "fields": marked[person], "renew": (answer.renew or "*").split(",")}
 
 
 def patch(person: UUID, values: Fields, version: str | None, draft: UUID | None) -> str | None:

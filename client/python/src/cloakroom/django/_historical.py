@@ -12,7 +12,7 @@ from django.db import connections, migrations
 from django.db.migrations.loader import MigrationLoader
 from django.db.models import signals
 
-from ._connection import batched, read
+from ._connection import batched
 from ._instance import Person, PersonOptions, add_attribute
 from ._pending import PendingWrite, forget_columns
 from ._pseudonym import PseudonymField
@@ -151,7 +151,6 @@ def _fill_defaults(app_label: str, added: Sequence[Any], historical: Any, editor
                 text = f"{count} people get the default of {field}, one by one. Each counts against the change budget."
                 warnings.warn(text, RuntimeWarning, stacklevel=1)
             for some in batched(rows.order_by("pk").iterator(), 1000):
-                read([row.pseudonym for row in some if row.pseudonym][:1], [field.cloakroom_field])  # fails if withheld
                 for row in some:
                     getattr(row, field.name)
                     if row._stored[field.name] is None and not row._unknown:

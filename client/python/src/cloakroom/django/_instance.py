@@ -2,7 +2,8 @@
 
 import copy
 import pickle
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from contextvars import ContextVar
 from types import MappingProxyType
 from typing import Any
 from uuid import UUID
@@ -20,6 +21,9 @@ from ._batch import Batch, Snapshot, batch_of
 from ._connection import WITHHELD, BadInputError, client, faults
 from .fields import PersonalField, personal_fields, same, to_cloakroom, too_long
 
+labelled = ContextVar[list["Person"] | None]("cloakroom_labelled", default=None)
+"""While it has a list, reading a value gives the person's label, and adds the person to the list."""
+
 
 class _Attribute:
     """Reads a value into the instance's `__dict__`, where assignments go too."""
@@ -31,7 +35,13 @@ class _Attribute:
         if row is None:
             return self
         if self.field.name not in vars(row):
+            if row._shows_label():
+                return str(row)
             row._load(self.field)
+        if self.field.name not in vars(row):  # it is withheld
+            if not _withheld.is_skipped():
+                raise _withheld.refusal(self.field)
+            return self.field.from_cloakroom(None)
         return self.own.__get__(row, owner)
 
 
@@ -57,9 +67,7 @@ class Person(models.Model):
     _snapshot: Snapshot | None = None
     _stored: Fields = MappingProxyType({})  # what was read or saved last, by attribute
     _unknown: frozenset[str] = frozenset()  # the attributes that are empty because the person could not be read
-    # The attributes that were loaded as empty because they are withheld. Refreshes and pickles keep them, because the
-    # application may still act on the empty value. An attribute leaves when its real value is read, or one is saved.
-    _read_as_empty: frozenset[str] = frozenset()
+    _own_str: Any = None  # the `__str__` that the application wrote
     _saves_all = False  # any update_fields come from only() or defer(), and lack the personal fields
     _saving = False
     _origin: UUID | None = None  # the person of the row that this instance was read from or saved to
@@ -72,7 +80,9 @@ class Person(models.Model):
         return label(self.pseudonym, str(capfirst(self._meta.verbose_name)))
 
     def get_display_name(self) -> str:
-        """Return what the model's own `__str__` gives. Return the label if the person cannot be read."""
+        """Return what the model's own `__str__` gives. Return the label if it has none, or cannot read its values."""
+        if not self._own_str or self._shows_label():
+            return str(self)
         try:
             failed = self._batch and self._batch.failed
             if not failed and not (self._snapshot and self._snapshot.taken):
@@ -81,14 +91,19 @@ class Person(models.Model):
                 found = not failed and self._read()
             if found:
                 return self._own_str().strip() or str(self)
+        except _withheld.WithheldError:
+            pass
         except CloakroomError as error:
             _pending.log.warning("cloakroom: %s", error)
             if self._batch:
                 self._batch.failed = True  # the other rows must not each wait for a timeout
         return str(self)
 
-    def _own_str(self) -> str:
-        return str(getattr(self, personal_fields(self)[0].name))
+    def _shows_label(self) -> bool:
+        people = labelled.get()
+        if people is not None:
+            people.append(self)
+        return people is not None
 
     @classmethod
     def from_db(cls, db: Any, field_names: Any, values: Any) -> Any:
@@ -148,7 +163,7 @@ class Person(models.Model):
             super().clean_fields(exclude)
         except ValidationError as error:
             errors = error.update_error_dict(errors)
-        for name in self._still_withheld():
+        for name in self._withheld_names():
             errors.pop(name, None)
         skipped = {*errors, *(exclude or ())}
         changes = {f: value for f, value in self._changes().items() if value is not None and f.name not in skipped}
@@ -161,6 +176,16 @@ class Person(models.Model):
                 errors[field.name] = [ValidationError(f"This value {reason}.", code="invalid")]
         if errors:
             raise ValidationError(errors)
+
+    def clean(self) -> None:
+        """`AbstractUser.clean` assigns what it has read, which must not clear a withheld field."""
+        unread = [field for field in personal_fields(self) if field.name not in vars(self)]
+        try:
+            super().clean()
+        finally:
+            for field in filter(self._is_withheld, unread):
+                if not vars(self).get(field.name):
+                    self.__dict__.pop(field.name, None)
 
     def validate_unique(self, exclude: Any = None) -> None:
         changed = {field for field, value in self._changes().items() if value is not None}
@@ -228,6 +253,8 @@ class Person(models.Model):
             if self._unknown:
                 raise BadInputError("not-found", "the person is erased, expired or restricted, and cannot be copied")
             if owner or not _pending.cancel_erasure(db, self._origin):  # a copy is a new person
+                if withheld := self._withheld_names():
+                    raise _withheld.refusal(self._meta.get_field(min(withheld)))
                 self.pseudonym = self._origin = None
 
     def _is_copy(self, owner: UUID | None) -> bool:
@@ -258,8 +285,6 @@ class Person(models.Model):
             )
         fields = [f for f in personal_fields(self) if names is None or f.name in names]
         saved = self._values_to_save(db, fields, insert, raw)
-        filled_in = self._filled_in(saved)
-        _withheld.check_may_replace(type(self), filled_in)
         values = {field.cloakroom_field: saved[field.name] for field in fields if field.name in saved}
         changed = {f.cloakroom_field for f in fields if f.name in saved and self._differs(f.name, saved[f.name])}
         if person != owner:  # after a rollback, a deletion or a browser's sign-up
@@ -274,8 +299,6 @@ class Person(models.Model):
             _save.renew(db, person, renewable)
         elif not _save.update(db, model, person, values, changed, renews, renewable) and (changed or moves):
             raise BadInputError("not-found", "the person is erased, expired or restricted, and takes no values")
-        for name in filled_in:
-            _withheld.warn_of_replacement(type(self), name, person)
         return self._note_saved(saved)
 
     @classmethod
@@ -293,7 +316,6 @@ class Person(models.Model):
     def _note_saved(self, saved: Fields) -> None:
         self._stored = {**self._stored, **saved}
         self._unknown -= {*saved}
-        self._read_as_empty -= {*saved}
         self._origin = self._person()
 
     def _values_to_save(self, db: str, fields: Iterable[PersonalField], insert: bool, raw: bool) -> dict[str, Any]:
@@ -302,15 +324,12 @@ class Person(models.Model):
         values: dict[str, Any] = {}
         for field in fields:
             hook = type(field).pre_save not in (models.Field.pre_save, models.DateField.pre_save)
-            if (
-                field.name in vars(self)
-                or not self.pseudonym
-                or (not raw and (hook or getattr(field, "auto_now", False)))
-            ):
+            is_computed = not raw and (hook or getattr(field, "auto_now", False))
+            if is_computed and self.pseudonym and field.name not in vars(self):
+                self._load(field)  # a withheld one stays out
+            if field.name in vars(self) or not self.pseudonym:
                 given = getattr(self, field.name) if raw else field.pre_save(self, insert)
                 value = to_cloakroom(field, given)
-                if field.name in self._read_as_empty and not self._differs(field.name, value):
-                    continue
                 if given is None and not field.null and not raw and self._differs(field.name, None):
                     raise IntegrityError(f"{field} cannot be null.")
                 if too_long(field, value) and self._differs(field.name, value):
@@ -346,22 +365,16 @@ class Person(models.Model):
 
     @hides_variables
     def _load(self, field: PersonalField) -> None:
+        """Put the value into the instance, unless it is withheld."""
         if self._state.adding and not self.pseudonym and not self._origin:
             setattr(self, field.name, field.get_default())
             return
         values = self._read()
         if self._origin and self._snapshot and self._snapshot.deleted:
             raise self.DoesNotExist(f"The row was deleted before {field} was read.")
-        if not self._is_withheld(field):
-            self._read_as_empty -= {field.name}
-        if self._is_withheld(field) and not _withheld.refuses_reads():
-            _withheld.warn(field.cloakroom_field)
-            self._read_as_empty |= {field.name}
-            values = {}
-        elif self._snapshot and self._is_withheld(field):  # the node refuses this read, and says why
-            person = self._snapshot.person
-            values = _pending.read_current(self._db(), [person], [field.cloakroom_field]).get(person)
-        elif self._origin and self._batch and field.name in self._batch.deferred and not self._batch.all_deferred:
+        if self._is_withheld(field):
+            return
+        if self._origin and self._batch and field.name in self._batch.deferred and not self._batch.all_deferred:
             values = _pending.read_current(self._db(), [self._origin], [field.cloakroom_field]).get(self._origin)
         setattr(self, field.name, field.from_cloakroom(values.get(field.cloakroom_field) if values else None))
         self._stored = {**self._stored, field.name: to_cloakroom(field, vars(self)[field.name])}
@@ -371,32 +384,19 @@ class Person(models.Model):
     def _is_withheld(self, field: PersonalField) -> bool:
         return bool(self._snapshot and (self._snapshot.values or {}).get(field.cloakroom_field) is WITHHELD)
 
-    @hides_variables
-    def _still_withheld(self) -> set[str]:
-        """Return the withheld attributes that were loaded as empty, and have got no other value since."""
-        loaded = [f for f in personal_fields(self) if f.name in self._read_as_empty and f.name in vars(self)]
-        return {f.name for f in loaded if not self._differs(f.name, to_cloakroom(f, getattr(self, f.name)))}
+    def _withheld_names(self) -> set[str]:
+        """Return the attributes that a read has shown to be withheld, and that have no assigned value."""
+        return {f.name for f in personal_fields(self) if self._is_withheld(f) and f.name not in vars(self)}
 
-    def _filled_in(self, changes: Fields) -> list[str]:
-        """Return the withheld attributes that were loaded as empty, and have a value in `changes`."""
-        return sorted(name for name in self._read_as_empty if changes.get(name) is not None)
-
-    @hides_variables
-    def _check_may_replace(self) -> None:
-        """Raise the error that `_store` would raise for a withheld attribute. Write nothing."""
-        if self._read_as_empty and self.pseudonym and not self._is_copy(None):
-            changes = {field.name: value for field, value in self._changes().items()}
-            _withheld.check_may_replace(type(self), self._filled_in(changes))
-
-    def _load_all(self) -> None:
+    def _load_all(self, skipped: Collection[str] = ()) -> None:
         for field in personal_fields(self):
-            getattr(self, field.name)
+            if field.name not in vars(self) and field.name not in skipped:
+                self._load(field)
 
     def _load_snapshot(self) -> None:
         """Load every value if that takes no request."""
         if self._batch and self._snapshot and self._snapshot.taken:
-            for name in {f.name for f in personal_fields(self) if not self._is_withheld(f)} - {*self._batch.deferred}:
-                getattr(self, name)
+            self._load_all(self._batch.deferred)
 
     def _forget(self, names: set[str]) -> None:
         for name in names:

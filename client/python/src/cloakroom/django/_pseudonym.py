@@ -66,8 +66,6 @@ def _insert(db: str, rows: Sequence[Person], upsert: bool = False) -> None:
         raise transaction.TransactionManagementError("bulk_create() of people needs transaction.atomic().")
     nullable = [field.cloakroom_field for field in personal_fields(rows[0]) if field.null]
     for row in rows:
-        row._check_may_replace()  # before an earlier row stores anything
-    for row in rows:
         row._detach_copy(db, None)
     conflicting = in_table(db, rows) if upsert else ()  # they keep their values, like columns outside update_fields
     for row in rows:

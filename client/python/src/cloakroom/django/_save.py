@@ -23,7 +23,7 @@ from ._connection import (
     states,
 )
 from ._pending import HAS_COLUMN, LOST, UPDATE, PendingWrite
-from .fields import same, stored_names
+from .fields import personal_fields, same, stored_names
 
 _People = Mapping[int, Fields]  # by their position
 
@@ -64,7 +64,9 @@ def update(
     names = stored_names(model)
     found = None if drafts else get(person, names)
     current = _pending.read_current(db, [person], names, True).get(person) if found is None else found.get("fields")
-    current = current and {name: value for name, value in current.items() if value is not WITHHELD}
+    for field in personal_fields(model):
+        if current and current.get(field.cloakroom_field) is WITHHELD and field.cloakroom_field in assigned:
+            raise _withheld.refusal(field)
     keep_values(db, model, person)
     creates = current is None
     if current is None:
@@ -73,8 +75,9 @@ def update(
         rows.filter(person=person, action=UPDATE, field__in=assigned).delete()
         current, values = dict[str, Any](), {name: values[name] for name in assigned}
         drafts = {name: draft for name, draft in drafts.items() if name not in assigned}
-    elif needless := {name: values[name] for name in assigned if same(values[name], current.get(name))}:
-        _check_needless(model, person, needless)
+    elif needless := [name for name in assigned if name in current and same(values[name], current[name])]:
+        read([person], needless)  # fails if the values are masks
+    values = {name: value for name, value in values.items() if current.get(name) is not WITHHELD}
     values = {name: value for name, value in values.items() if not same(value, current.get(name))}
     if lost := [row.pk for row in earlier if row.action == LOST and row.field in values]:
         rows.filter(pk__in=lost).delete()
@@ -100,26 +103,6 @@ def update(
         known = _commit.KnownDraft(draft, drafted, None, creates) if draft and creates else known
         _commit.add(db, [person], UPDATE, {name: None if v is None else draft for name, v in drafted.items()}, known)
     return True
-
-
-def _check_needless(model: Any, person: UUID, values: Fields) -> None:
-    """Check the assigned values that look like the stored ones, which may be masked or withheld.
-
-    A mask is an error. An empty value only warns, because a client of an API sends back what it has read.
-    """
-    if _withheld.refuses_reads():
-        read([person], values.keys())
-        return
-    try:
-        stored = read([person], stored_names(model), partly=True).get(person, {})
-    except CloakroomError as error:
-        all_empty = all(value is None for value in values.values())
-        if error.code == "denied" and all_empty:  # a masked grant
-            return
-        raise
-    for name in values:
-        if stored.get(name) is WITHHELD:
-            _withheld.warn(name)
 
 
 def renew(db: str, person: UUID, names: Iterable[str]) -> str | None:

@@ -1,77 +1,85 @@
-"""What an application notices of a field that the grant or the purpose withholds."""
+"""A field that the grant or the purpose withholds raises, except in Django's validation, forms and admin."""
 
 import functools
-from collections.abc import Sequence
+from collections.abc import Callable
 from typing import Any
-from uuid import UUID
 
-from django.conf import settings
 from django.forms import BaseModelForm
+from django.template.defaulttags import IfNode, TemplateLiteral
 
-from .. import Cloakroom, CloakroomError
-from ._connection import client
-from ._pending import log
+from .. import CloakroomError
+from ._stack import callers, frames
 
-
-def setting() -> object:
-    return getattr(settings, "CLOAKROOM", {}).get("raise_on_withheld")
-
-
-def refuses_reads() -> bool:
-    """Report whether the application wants an error in place of an empty value."""
-    return bool(setting()) and setting() != "write"
+_VALIDATORS = "django.contrib.auth.password_validation"
+_SKIPPING_MODULES = "django.contrib.admin.", "django.contrib.auth.admin", _VALIDATORS
+_SKIPPING_FUNCTIONS = "clean", "clean_fields", "label_from_instance", "_make_hash_value", "_initialize_form"
 
 
-def warn(name: str) -> None:
-    _warn_once(client(), name)
+class WithheldError(CloakroomError):
+    """It is no AttributeError or ValueError, which `hasattr`, templates and serializers take for a missing value."""
 
 
-@functools.lru_cache(maxsize=1024)
-def _warn_once(_client: Cloakroom, name: str) -> None:
-    log.warning(
-        "cloakroom: the grant or the purpose withholds %s, so it reads as empty although it may have a value. "
-        "save() ignores an empty value for it",
-        name,
+def refusal(field: Any) -> WithheldError:
+    text = (
+        f"{field} cannot be read or changed, because the grant or the purpose withholds {field.cloakroom_field}. "
+        "Leave the field out, or add it to the token's grant and give it the purpose in the schema."
     )
+    return WithheldError("denied", text, 403)
 
 
-def check_may_replace(model: Any, names: Sequence[str]) -> None:
-    """Refuse values for these attributes, which were read as empty, if the application wants that."""
-    if names and setting():
-        raise CloakroomError(
-            "denied",
-            f"{model._meta.label}.{names[0]} was read as empty because the grant or the purpose withholds it, "
-            "so saving a value could replace the stored one. Leave the field unchanged",
-            403,
-        )
+def is_skipped() -> bool:
+    """Report whether the current read only validates or shows the field, and may get an empty value.
 
-
-def warn_of_replacement(model: Any, name: str, person: UUID) -> None:
-    log.warning(
-        "cloakroom: %s.%s was read as empty because the grant or the purpose withholds it, and the value that was "
-        'then saved replaces any that %s had. Set CLOAKROOM["raise_on_withheld"] = "write" to refuse such a save',
-        model._meta.label,
-        name,
-        person,
-    )
+    The stack tells, because Django also calls code that acts on what it reads, such as an admin's action.
+    """
+    by_application = False
+    for frame in frames():
+        module = frame.f_globals.get("__name__", "")
+        function = frame.f_code.co_name
+        if (module, function) == (_VALIDATORS, "validate_password"):
+            return True
+        if not module.startswith(("django.", "cloakroom.")):
+            by_application = function != "__str__"
+        elif not by_application and (module.startswith(_SKIPPING_MODULES) or function in _SKIPPING_FUNCTIONS):
+            return True
+    origins = (getattr(node, "origin", None) for node in callers("render_annotated"))
+    return any(origin and origin.template_name == "admin/base.html" for origin in origins)
 
 
 @functools.cache  # Django can call an app's ready() more than once
-def disable_in_forms() -> None:
+def extend_django() -> None:
+    BaseModelForm.__init__ = _disabling(BaseModelForm.__init__)
+    TemplateLiteral.eval = _raising(TemplateLiteral.eval)
+    IfNode.render = _raising(IfNode.render)
+
+
+def _disabling(initialize: Callable[..., None]) -> Any:
     """Extend every model form. `Field.formfield` would see neither the instance nor the fields that a form declares."""
-    original = BaseModelForm.__init__
 
-    @functools.wraps(original)
-    def initialize(form: Any, *args: Any, **kwargs: Any) -> None:
-        original(form, *args, **kwargs)
+    @functools.wraps(initialize)
+    def _initialize_form(form: Any, *args: Any, **kwargs: Any) -> None:
+        initialize(form, *args, **kwargs)
         if hasattr(form.instance, "_is_person"):
-            _disable(form)
+            for name in form.instance._withheld_names() & form.fields.keys() & form.initial.keys():
+                form.fields[name].disabled = True
+                form.fields[name].required = False
+                form.initial[name] = getattr(form.instance, name)  # Django saves the initial value of a disabled field
 
-    BaseModelForm.__init__ = initialize
+    return _initialize_form
 
 
-def _disable(form: Any) -> None:
-    for name in form.instance._still_withheld() & form.fields.keys() & form.initial.keys():
-        form.fields[name].disabled = True
-        form.fields[name].required = False
-        form.initial[name] = getattr(form.instance, name)  # Django saves the initial value of a disabled field
+def _raising(method: Callable[[Any, Any], Any]) -> Any:
+    """The operators of `{% if %}` turn every exception into False. So an operand keeps its error for the tag."""
+
+    @functools.wraps(method)
+    def call(node: Any, context: Any) -> Any:
+        try:
+            result = method(node, context)
+        except WithheldError as error:
+            context.render_context[WithheldError] = error
+            raise
+        if WithheldError in getattr(context, "render_context", ()):
+            raise context.render_context[WithheldError]
+        return result
+
+    return call

@@ -27,10 +27,12 @@ class CloakroomConfig(AppConfig):
         import_module("._setting_checks", __package__)
         pre_migrate.connect(_adapt_allauth, sender=self)
         pre_migrate.connect(import_module("._historical", __package__).guard, sender=self)
-        import_module("._withheld", __package__).disable_in_forms()
         import_module("._natural_keys", __package__).guard_all()
         import_module("._pickles", __package__).guard_queries()
         import_module("._upsert", __package__).guard_inserts()
+        import_module("._withheld", __package__).extend_django()
+        if self.apps.is_installed("django.contrib.admin"):
+            import_module("._admin_history", __package__).extend_django()
         hide_from_django()
         setting_changed.connect(_reconnect)
         post_migrate.connect(_finish_migrations, sender=self)

@@ -10,7 +10,6 @@ from django.conf import settings
 from django.core import checks
 from django.db import connections
 
-from . import _withheld
 from ._pending import tables
 from .fields import personal_fields
 from .models import PersonModel
@@ -22,16 +21,7 @@ _COPYING = "easyaudit", "field_history", "watson", "haystack", "wagtail.search",
 @checks.register(checks.Tags.models)
 def check_project(**_: Any) -> list[checks.CheckMessage]:
     found = [message for model in apps.get_models() if personal_fields(model) for message in _check_model(model)]
-    return [*found, *_check_raise_on_withheld(), *_check_untested()]
-
-
-def _check_raise_on_withheld() -> Iterator[checks.CheckMessage]:
-    """Every true value but "write" counts as True, so a typo only warns."""
-    value = _withheld.setting()
-    spells_true = str(value).lower() in ("true", "1", "yes", "on")
-    if _withheld.refuses_reads() and not spells_true:
-        text = f'CLOAKROOM["raise_on_withheld"] is {value!r}, which counts as True.'
-        yield checks.Warning(text, 'Set it to "write", True or False.', id="cloakroom.W011")
+    return [*found, *_check_untested()]
 
 
 def _check_untested() -> Iterator[checks.CheckMessage]:

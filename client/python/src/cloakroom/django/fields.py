@@ -61,7 +61,7 @@ class PersonalField(models.Field):
 
     def save_form_data(self, instance: Any, data: Any) -> None:
         """A form can turn the empty value of a withheld field into another one, as a check box does with False."""
-        if data or self.name not in instance._still_withheld():
+        if data or self.name not in instance._withheld_names():
             super().save_form_data(instance, data)
 
     def get_attname_column(self) -> Any:
