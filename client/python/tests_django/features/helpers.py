@@ -58,9 +58,15 @@ def fresh(row):
 
 @contextmanager
 def requests():
-    """Yield the list of the calls that go to the node."""
+    """Yield the list of the calls that go to the node, except for the one that the clock repeats every minute."""
     calls, send = [], Cluster.send
-    with mock.patch.object(Cluster, "send", lambda self, call: calls.append(call) or send(self, call)):
+
+    def record(self, call):
+        if call.path != "/v1/token":
+            calls.append(call)
+        return send(self, call)
+
+    with mock.patch.object(Cluster, "send", record):
         yield calls
 
 

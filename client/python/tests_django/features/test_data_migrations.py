@@ -1,20 +1,23 @@
-import warnings
+import re
 from datetime import date
 from unittest import mock
 
 from django.apps import apps
-from django.core.management import CommandError
+from django.core.management import CommandError, call_command
 from django.db import connection, migrations, models, transaction
 from django.db.migrations.state import ProjectState
 from django.db.models.signals import pre_migrate
 from django.test import TransactionTestCase
 
 from cloakroom.django import client
+from cloakroom.django._connection import states
 from cloakroom.django._pending import PendingWrite
 from cloakroom.django.fields import PersonalField
 
-from .helpers import OwnNode, customer, flag, fresh, sync
-from .models import Customer, Guest, Order
+from .helpers import OwnNode, crash_after_commit, customer, flag, fresh, sync
+from .models import Customer, Guest, Member, Order
+
+SCHEMA = "cloakroom.django.management.commands.cloakroom_sync.schema"
 
 
 class Migrations(OwnNode, TransactionTestCase):
@@ -130,22 +133,64 @@ class Migrations(OwnNode, TransactionTestCase):
                 CommandError, "MoveMigration", self.apply, migrations.AlterField("customer", name, field)
             )
 
-    def test_what_leaves_people_behind_warns(self):
-        def fail(*_):
-            raise InterruptedError
+    def assert_left_behind(self, *people):
+        """No field has search: partial, so only the records can find these people."""
+        self.assertEqual({*states(people).values()}, {"stored"})
+        with mock.patch(SCHEMA, dict):
+            for flags in (), ("--without-rows", "ignore"):
+                said = sync(*flags)
+                self.assertCountEqual(re.findall(r"(\S+) has no row", said), map(str, people))
+            self.assertEqual([sync("--without-rows", "erase"), sync()], ["ok", "ok"])
+        self.assertEqual({*states(people).values()}, {"erasure-scheduled"})
 
-        removals = migrations.RemoveField("guest", "last_name"), migrations.DeleteModel("PersonTwin")
-        with warnings.catch_warnings(action="error"):  # the tables are empty
-            self.assertRaises(InterruptedError, self.apply, *removals, migrations.RunPython(fail))
+    def test_the_people_of_deleted_rows_are_recorded(self):
+        rows = [customer("ada"), Member.objects.create(username="bob"), Guest.objects.create()]
+        kept = Guest.objects.create()
+
+        def code(model):
+            model("Member").objects.all().delete()
+            model("Staff").objects.only("points").delete()
+            model("Guest").objects.all().delete()
+            model("Guest").objects.create(pseudonym=kept.pseudonym)
+
+        self.run_python(code)
+        self.assert_left_behind(*(row.pseudonym for row in rows))
+
+    def test_the_people_of_a_dropped_table_or_pseudonym_are_recorded(self):
+        fields = [("id", models.AutoField(primary_key=True)), ("name", PersonalField("last_name"))]
+        create = migrations.CreateModel("Pupil", [*fields, ("pseudonym", models.UUIDField(null=True))])
+        delete = migrations.DeleteModel("Pupil")
+        removals = [migrations.RemoveField("pupil", name) for name in ("name", "pseudonym")]
+        empty = self.state
+        for operations in [delete], [*removals, delete], [*reversed(removals), delete], None:
+            self.state = self.apply(create)
+            person = self.state.apps.get_model("features", "Pupil").objects.create(name="Noether").pseudonym
+            if operations:
+                self.apply(*operations)
+            self.state = empty
+            if not operations:
+                self.apply(create, backwards=True)
+            self.assert_left_behind(person)
+
+    def test_the_values_of_a_removed_field_are_erased_on_request(self):
         guest = Guest.objects.create(last_name="Noether")
-        apps.get_model("features", "PersonTwin").objects.create(email="twin@example.org")
-        for removal, text in zip(removals, ("retire the field", "--without-rows erase"), strict=True):
-            with self.assertWarnsRegex(RuntimeWarning, text), self.assertRaises(InterruptedError):
-                self.apply(removal, migrations.RunPython(fail))
-        self.state.remove_field("features", "guest", "last_name")
-        with self.assertWarnsRegex(RuntimeWarning, "retire the field"):
-            self.apply(migrations.AddField("guest", "last_name", PersonalField("last_name")), backwards=True)
-        self.state = ProjectState.from_apps(apps)
-        with self.assertWarnsRegex(RuntimeWarning, "--without-rows erase"):
-            self.run_python(lambda model: model("Guest").objects.all().delete())
-        self.assertTrue(client().get(guest.pseudonym))
+        client().update(guest.pseudonym, {"phone": "+493012345678"})
+        self.state.add_field("features", "guest", "phone", PersonalField("phone"), True)
+        self.apply(*(migrations.RemoveField("guest", name) for name in ("phone", "last_name")))
+        self.assertIn("--erase-moved", sync())
+        self.assertEqual(sync("--erase-moved"), "ok")
+        self.assertEqual(client().get(guest.pseudonym).fields, {"last_name": "Noether"})  # today's model has it
+
+    def test_flush_records_its_people_and_keeps_pending_erasures(self):
+        ada, bob, guest = customer("ada"), customer("bob"), Guest.objects.create()
+        with crash_after_commit():
+            fresh(bob).delete()
+        self.assertWarnsRegex(RuntimeWarning, "erases nobody", call_command, "flush", interactive=False)
+        self.assertEqual(Customer.objects.count(), 0)
+        flag(ada, hold=True)
+        client().update(guest.pseudonym, {"last_name": "Noether"})
+        with mock.patch(SCHEMA, dict):
+            self.assertIn(f"{ada.pseudonym} has no row, but is held", sync("--without-rows", "erase"))
+        flag(ada, hold=False)
+        self.assert_left_behind(ada.pseudonym)
+        self.assertEqual([*states([bob.pseudonym, guest.pseudonym]).values()], ["erased", "erasure-scheduled"])

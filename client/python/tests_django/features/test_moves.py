@@ -14,7 +14,7 @@ from django.test import TransactionTestCase
 
 from cloakroom._cluster import Cluster
 from cloakroom.django import client
-from cloakroom.django._commit import finish_all
+from cloakroom.django._commit import finish_for_migration
 from cloakroom.django.fields import PersonalField
 from cloakroom.django.operations import MoveMigration
 
@@ -142,7 +142,7 @@ class Moves(OwnNode, Pupils, TransactionTestCase):
 
     def test_no_answer_is_not_an_empty_value(self):
         self.move("email")
-        finish_all("default")
+        finish_for_migration("default")
         client().schedule_erasure(self.rows.get(pk=2).pseudonym)
         flag(self.rows.get(pk=3), restrictions={"*": True})
         for personal in (), NAMES:
@@ -158,9 +158,23 @@ class Moves(OwnNode, Pupils, TransactionTestCase):
         for _ in range(2):
             self.assertRaisesRegex(CommandError, "right node", call_command, "cloakroom_sync", "--erase-moved")
 
+    def test_a_held_value_waits_for_the_next_erase_moved(self):
+        self.move("email", "last_name")
+        finish_for_migration("default")
+        row = self.rows.get(pk=2)
+        flag(row, hold=True)
+        row.last_name = "Pending"
+        with self.assertLogs("cloakroom"):
+            row.save()
+            self.move("email")
+            self.assertIn("Erase them with --erase-moved", sync("--erase-moved", "--without-rows", "ignore"))
+        flag(row, hold=False)
+        self.assertEqual(sync("--erase-moved", "--without-rows", "ignore"), "ok")
+        self.assertEqual((self.rows.get(pk=2).last_name, [*client().get(row.pseudonym).fields]), ("Pending", ["email"]))
+
     def test_a_write_through_the_api_stops_a_move_out(self):
         self.move("last_name")
-        finish_all("default")
+        finish_for_migration("default")
         people = [self.rows.get(pk=2).pseudonym]
         with after_each_request(lambda: people and client().update(people.pop(), {"last_name": "New"})):
             self.assertRaisesRegex(CommandError, "2: last_name differs", self.move)

@@ -2,14 +2,15 @@
 
 from uuid import UUID
 
-from django.core.management import call_command
+from django.core.management import CommandError, call_command
 from django.db import connection
 from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.writer import MigrationWriter
-from django.test import TestCase
+from django.test import TestCase, TransactionTestCase
 
 from cloakroom.django import _pending
 from cloakroom.django.fields import PersonalField
+from cloakroom.django.migrations._columns import column_names
 
 ROW = """INSERT INTO cloakroom_pendingwrite (person, action, field, draft, retry_at)
 VALUES ('00000000000000000000000000000001', %s, 'email', '00000000000000000000000000000002', '2026-12-27 10:00:00')"""
@@ -35,3 +36,30 @@ class Released(TestCase):
     def test_a_field_is_written_to_migrations_as_before(self) -> None:
         text, _ = MigrationWriter.serialize(PersonalField("email"))
         self.assertEqual(text, "cloakroom.django.fields.PersonalField('email')")
+
+
+class Upgrade(TransactionTestCase):
+    def migrate(self, *target: str) -> None:
+        call_command("migrate", *target, verbosity=0)
+
+    def has_principal(self) -> bool:
+        return "principal" in column_names(connection, "cloakroom_pendingwrite")
+
+    def test_the_table_is_whole_before_any_migration_of_the_project(self) -> None:
+        self.addCleanup(self.migrate, "cloakroom")
+        self.migrate("cloakroom", "zero")
+        self.migrate("cloakroom", "0001")
+        self.assertTrue(self.has_principal())
+        old = (
+            MigrationLoader(None).project_state(("cloakroom", "0001_initial")).apps.get_model("cloakroom.PendingWrite")
+        )
+        for target in "0001", "0002":
+            with connection.schema_editor() as editor:
+                editor.delete_model(old)
+                editor.create_model(old)
+            old.objects.create(person=UUID(int=1), action="erase")
+            self.migrate("cloakroom", target)
+            self.assertEqual(list(_pending.PendingWrite.objects.values_list("action", "principal")), [("erase", "")])
+        self.migrate("cloakroom", "0001")
+        self.assertTrue(self.has_principal())
+        self.assertRaisesRegex(CommandError, "1 erasures are not done", self.migrate, "cloakroom", "zero")

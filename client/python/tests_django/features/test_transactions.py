@@ -117,7 +117,7 @@ class Transactions(OwnNode, TransactionTestCase):
         ada.email = "king@example.org"
         ada.save()
         bob.delete()
-        self.assertEqual(sync(), "ok")
+        self.assertEqual(sync("--without-rows", "ignore"), "ok")
 
     def test_a_cluster_that_is_away_during_a_save(self):
         ada, away = customer("ada", "Lovelace"), self.away()

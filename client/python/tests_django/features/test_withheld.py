@@ -239,7 +239,7 @@ class Withheld(Grants, Pupils, TransactionTestCase):
             self.ada.first_name = self.ada.last_name = "Berg"
             self.ada.save()
         with self.grant("narrow"), self.assertLogs("cloakroom"):
-            self.assertRegex(sync(), "grant.*last_name")
+            self.assertRegex(sync("--finish-for", "whole"), "grant.*last_name")
         self.assertEqual(sync("--without-rows", "ignore"), "ok")
         self.assertEqual(client().get(self.ada.pseudonym).fields["last_name"], "Berg")
 

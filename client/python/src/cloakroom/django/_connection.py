@@ -98,6 +98,10 @@ def _grant(node: Cloakroom, _period: int) -> Grant | None:
     return look_up_token(node)
 
 
+def forget_grant() -> None:
+    _grant.cache_clear()
+
+
 def look_up_token(node: Cloakroom) -> Grant | None:
     try:
         body = node._send(Call("GET", "/v1/token", {}, reads=1, expect="principal")).body

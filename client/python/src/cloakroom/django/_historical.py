@@ -8,18 +8,18 @@ from typing import Any
 
 from django.apps import apps
 from django.core.management import CommandError
-from django.db import connections, migrations
+from django.db import migrations
 from django.db.migrations.loader import MigrationLoader
 from django.db.models import signals
 
+from . import _rowless
 from ._connection import batched
 from ._instance import Person, PersonOptions, add_attribute
-from ._pending import PendingWrite, forget_columns
+from ._pending import forget_columns, has_outbox
 from ._pseudonym import PseudonymField
 from .fields import PersonalField, personal_fields
 
 _CHANGES = migrations.AlterField, migrations.RenameField
-_ERASE_THEM = "Their people stay in Cloakroom until you run cloakroom_sync --without-rows erase."
 
 
 class _HistoricalPerson(Person):
@@ -32,7 +32,7 @@ class _HistoricalPerson(Person):
     def _values_to_save(self, db: str, fields: Iterable[PersonalField], insert: bool, raw: bool) -> dict[str, Any]:
         values = super()._values_to_save(db, fields, insert, raw)
         if not self._has_outbox and any(value is not None for value in values.values()):
-            if PendingWrite._meta.db_table not in connections[db].introspection.table_names():
+            if not has_outbox(db):
                 raise CommandError(
                     'This migration saves personal values: add the dependency ("cloakroom", "0001_initial").'
                 )
@@ -57,9 +57,10 @@ def prepare(sender: Any, **_: Any) -> None:
             field.typed = typed = copy.copy(_todays_field(meta.label_lower, field))
             typed.name, typed.attname, typed.model = field.name, field.name, sender
             add_attribute(sender, typed, typed.descriptor_class(typed))
-        signals.pre_delete.connect(_warn_of_deletion, sender)
     if issubclass(sender, Person):
         meta.__class__ = PersonOptions
+        if meta.concrete_model is meta.get_field("pseudonym").model:  # a child table sends its parent's signal too
+            signals.pre_delete.connect(_record_deletion, sender)
 
 
 def _todays_field(label: str, field: PersonalField) -> Any:
@@ -82,11 +83,12 @@ def _later_labels(label: str) -> set[str]:
     return labels
 
 
-def _warn_of_deletion(instance: Any, **_: Any) -> None:
-    if isinstance(instance, _HistoricalPerson):  # a signal knows its sender by an id, which a later class can get
-        warnings.warn(
-            f"A migration deletes rows of {instance._meta.label}. {_ERASE_THEM}", RuntimeWarning, stacklevel=1
-        )
+def _record_deletion(instance: Any, using: str, **_: Any) -> None:
+    if not isinstance(instance, _HistoricalPerson):  # a signal knows its sender by an id, which a later class can get
+        return
+    people = [person for person in instance._lock(using) if person]
+    if people and _rowless.can_record(using, type(instance)):
+        _rowless.record(using, people)
 
 
 def guard(plan: Sequence[Any] = (), **_: Any) -> None:
@@ -97,8 +99,9 @@ def guard(plan: Sequence[Any] = (), **_: Any) -> None:
             if backwards
             else (migrations.RemoveField, migrations.DeleteModel)
         )
+        reduced: set[str] = set()
         migration.operations = [
-            _guarded(op) if isinstance(op, _CHANGES + removals) else op for op in migration.operations
+            _guarded(op, reduced) if isinstance(op, _CHANGES + removals) else op for op in migration.operations
         ]
         added = [op for op in migration.operations if isinstance(op, migrations.AddField)]
         if not backwards and (added := [op for op in added if isinstance(op.field, PersonalField)]):
@@ -107,14 +110,15 @@ def guard(plan: Sequence[Any] = (), **_: Any) -> None:
             )
 
 
-def _guarded(operation: Any) -> Any:
+def _guarded(operation: Any, reduced: set[str]) -> Any:
     guarded = copy.copy(operation)
-    guarded.database_forwards = functools.partial(_run, operation, operation.database_forwards)
-    guarded.database_backwards = functools.partial(_run, operation, operation.database_backwards)
+    guarded.database_forwards = functools.partial(_run, operation, operation.database_forwards, reduced)
+    guarded.database_backwards = functools.partial(_run, operation, operation.database_backwards, reduced)
     return guarded
 
 
-def _run(operation: Any, run: Any, app_label: str, editor: Any, before: Any, after: Any) -> None:
+def _run(operation: Any, run: Any, reduced: set[str], app_label: str, editor: Any, before: Any, after: Any) -> None:
+    """`reduced` has the models that have lost a personal field earlier in the same migration."""
     model = getattr(operation, "model_name_lower", None) or operation.name_lower
     names = getattr(operation, "old_name", operation.name), getattr(operation, "new_name", None)
     fields = [
@@ -123,19 +127,31 @@ def _run(operation: Any, run: Any, app_label: str, editor: Any, before: Any, aft
         if (one := state.models.get((app_label, model)))
         for item in one.fields.items()
     ]
-    whole = isinstance(operation, migrations.CreateModel | migrations.DeleteModel)
-    if any(isinstance(field, PersonalField) and (whole or name in names) for name, field in fields):
-        if isinstance(operation, migrations.RenameField):
+    personal = {name: field.cloakroom_field for name, field in fields if isinstance(field, PersonalField)}
+    is_personal = not personal.keys().isdisjoint(names)
+    if isinstance(operation, migrations.RenameField):
+        if is_personal:
             return  # the field has no column
-        if isinstance(operation, migrations.AlterField):
+    elif isinstance(operation, migrations.AlterField):
+        if is_personal:
             raise CommandError(
                 f"{model}.{operation.name} moves into or out of Cloakroom, so the base class of its migration must be "
                 "cloakroom.django.operations.MoveMigration."
             )
-        if (rows := _rows(before.apps, app_label, model, editor)) is not None and rows.exists():
-            rest = _ERASE_THEM if whole else "Their values stay in Cloakroom until you retire the field in the schema."
-            warnings.warn(f"The table of {model} has rows. {rest}", RuntimeWarning, stacklevel=1)
+    elif isinstance(operation, migrations.CreateModel | migrations.DeleteModel) or operation.name == "pseudonym":
+        if personal or model in reduced:
+            _record_table(before.apps.get_model(app_label, model), editor)
+    elif is_personal:
+        reduced.add(model)
+        _record_table(before.apps.get_model(app_label, model), editor, personal[operation.name])
     run(app_label, editor, before, after)
+
+
+def _record_table(model: Any, editor: Any, field: str = "") -> None:
+    db = editor.connection.alias
+    has_pseudonym = any(one.name == "pseudonym" for one in model._meta.fields)
+    if has_pseudonym and migrations.RunSQL("").allow_migrate_model(db, model):
+        _rowless.record_table(db, model, field)
 
 
 def _fill_defaults(app_label: str, added: Sequence[Any], historical: Any, editor: Any) -> None:
@@ -144,7 +160,7 @@ def _fill_defaults(app_label: str, added: Sequence[Any], historical: Any, editor
         if (rows := _rows(historical, app_label, operation.model_name_lower, editor)) is None:
             continue
         field = next((one for one in personal_fields(rows.model) if one.name == operation.name), None)
-        if PendingWrite._meta.db_table in editor.connection.introspection.table_names():
+        if has_outbox(rows.db):
             forget_columns(rows.db, rows.model, [operation.field.cloakroom_field])
         if field and field.has_default() and (default := field.get_default()) not in (None, ""):
             if (count := rows.count()) > 1000:

@@ -12,16 +12,20 @@ from typing import Any, TypeVar
 from uuid import NAMESPACE_OID, UUID, uuid5
 
 from django.apps import apps
-from django.db import OperationalError, ProgrammingError, connections, models, router
+from django.db import OperationalError, ProgrammingError, connections, models, router, transaction
 from django.utils import timezone
 
 from .. import CloakroomError, Fields
 from ._connection import read
 
 UPDATE, CLAIM, ERASE = "update", "claim", "erase"
-MOVED_OUT = "moved"  # becomes an update without a draft when an operator says so
+MOVED_OUT = "moved"  # a value that is in a column again, and is erased when an operator says so
+REMOVED = "remove"  # likewise, a value whose field a migration has removed
+NO_ROW = "no-row"  # no write: a person has lost their row, and may not be erased
 HAS_COLUMN = "column"  # no write: a field has moved out of the table whose `table_id` stands in place of a person
-LOST = "lost"  # an update that has failed for good; with a draft, it may also have succeeded just before a crash
+# An update that has failed for good; with a draft, it may also have succeeded just before a crash. Without a field, it
+# is a refused claim.
+LOST = "lost"
 
 _RETRY = timedelta(minutes=5)
 _MAX_READS = 20
@@ -46,15 +50,31 @@ class PendingWrite(models.Model):
     field = models.CharField(max_length=255, default="")
     draft = models.UUIDField(null=True, db_index=True)
     retry_at = models.DateTimeField(default=next_try, db_index=True)
+    # Only this principal finishes the write. It is empty if the process or the node was of release 0.12.0.
+    principal = models.CharField(max_length=64, default="", db_default="")
+    actor = models.CharField(max_length=256, default="", db_default="")  # as in the header
+    refused = models.BooleanField(default=False, db_default=False)  # the node has answered 403
 
     class Meta:
         default_permissions = ()
         unique_together = (("person", "action", "field"),)
 
 
+def has_outbox(db: str) -> bool:
+    return PendingWrite._meta.db_table in connections[db].introspection.table_names()
+
+
 def cancel_erasure(db: str, person: UUID) -> bool:
     """Drop a person's pending erasure, because they have a row again. Report whether there was one."""
-    return PendingWrite.objects.using(db).filter(person=person, action=ERASE).delete()[0] > 0
+    erasures = PendingWrite.objects.using(db).filter(person=person, action=ERASE)
+    if not erasures.delete()[0]:
+        return False
+    transaction.on_commit(lambda: log_spared(person), db)
+    return True
+
+
+def log_spared(person: UUID) -> None:
+    log.warning("cloakroom: %s is not erased, because a row has their pseudonym", person)
 
 
 def table_id(model: Any) -> UUID:

@@ -79,6 +79,8 @@ def update(
         read([person], needless)  # fails if the values are masks
     values = {name: value for name, value in values.items() if current.get(name) is not WITHHELD}
     values = {name: value for name, value in values.items() if not same(value, current.get(name))}
+    if values:
+        _commit.check_granted(UPDATE, values)  # before a draft is stored, or another token's write is dropped
     if lost := [row.pk for row in earlier if row.action == LOST and row.field in values]:
         rows.filter(pk__in=lost).delete()
     _unique.lock(db, model, [values])
@@ -91,6 +93,8 @@ def update(
         if (holder := own.get(name)) and read([holder], [name]).get(holder, {}).get(name) != value:
             check_may_write(db)
             client().update(holder, {name: value})
+            if holder != person:  # the draft may be another token's, whose write this one replaces
+                _commit.add(db, [person], UPDATE, {name: holder})
         if holder == person:
             rows.filter(person=person, action=UPDATE, field=name).delete()
         if (replaced := drafts.get(name)) and replaced != holder:

@@ -15,7 +15,7 @@ from django.utils.crypto import salted_hmac
 from .. import Fields
 from ._connection import TEST_NODE, schema, search
 from ._lookups import find
-from ._pending import PendingWrite
+from ._pending import NO_ROW, PendingWrite
 from .fields import personal_fields
 
 # A transaction has an advisory lock for each value. The server's lock table is small, so past _MAX_LOCKS it shares
@@ -110,7 +110,7 @@ def _holders(db: str, model: Any, name: str, value: str, own: Collection[UUID | 
     else:
         holders = [UUID(id) for page in search([name], equals=value) for id in page.ids]
         pending = Q(person__in=holders) | Q(draft__in=holders)
-    rows, writes = model._base_manager.using(db), PendingWrite.objects.using(db)
+    rows, writes = model._base_manager.using(db), PendingWrite.objects.using(db).exclude(action=NO_ROW)
     others = holders and not any(one in own for one in holders)
     if others and (rows.filter(pseudonym__in=holders).exists() or writes.filter(pending).exists()):
         raise taken(model, name, position)

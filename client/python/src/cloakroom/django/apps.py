@@ -1,7 +1,6 @@
 """Registers the app."""
 
 import functools
-import os
 import warnings
 from importlib import import_module
 from typing import Any
@@ -10,11 +9,12 @@ from django.apps import AppConfig
 from django.conf import settings
 from django.core.management import CommandError
 from django.core.signals import setting_changed
-from django.db import connections, migrations
+from django.db import DEFAULT_DB_ALIAS, connections, migrations
 from django.db.models.signals import post_migrate, pre_migrate
 
 from .._reports import hide_from_django
-from ._connection import TEST_NODE, client, may_write
+from ._connection import client, may_write
+from .migrations._columns import add_missing_columns
 
 
 class CloakroomConfig(AppConfig):
@@ -25,6 +25,7 @@ class CloakroomConfig(AppConfig):
     def ready(self) -> None:
         import_module(".checks", __package__)
         import_module("._setting_checks", __package__)
+        pre_migrate.connect(_add_columns, sender=self)
         pre_migrate.connect(_adapt_allauth, sender=self)
         pre_migrate.connect(import_module("._historical", __package__).guard, sender=self)
         import_module("._natural_keys", __package__).guard_all()
@@ -41,6 +42,10 @@ class CloakroomConfig(AppConfig):
 def _reconnect(setting: str, **_: Any) -> None:
     if setting == "CLOAKROOM":
         client.cache_clear()
+
+
+def _add_columns(using: str = DEFAULT_DB_ALIAS, **_: Any) -> None:
+    add_missing_columns(connections[using])
 
 
 def _adapt_allauth(plan: Any = (), **_: Any) -> None:
@@ -62,16 +67,22 @@ def _lower_only_columns(forwards: Any, apps: Any, editor: Any) -> None:
 
 def _finish_migrations(using: str, plan: Any = None, **_: Any) -> None:
     """Claim the people whom a migration has moved in, also if an earlier run died before it could."""
-    from ._commit import finish_all  # models load after this module
-    from ._pending import CLAIM, UPDATE, PendingWrite
+    from ._commit import finish_for_migration  # models load after this module
+    from ._pending import CLAIM, NO_ROW, REMOVED, UPDATE, PendingWrite, has_outbox
 
-    if plan is None and TEST_NODE not in os.environ:
-        text = "flush erases nobody. The people stay in Cloakroom until you run cloakroom_sync --without-rows erase."
+    if not may_write(using) or not has_outbox(using):
+        return
+    is_flush = plan is None
+    if (plan or is_flush) and PendingWrite.objects.using(using).filter(action__in=(NO_ROW, REMOVED)).exists():
+        text = (
+            "A migration or flush erases nobody. cloakroom_sync fails while the people or values that it left remain."
+        )
         warnings.warn(text, RuntimeWarning, stacklevel=1)
-    if may_write(using) and PendingWrite._meta.db_table in connections[using].introspection.table_names():
-        finish_all(using)
-        if plan and (left := PendingWrite.objects.using(using).filter(action=UPDATE).count()):
-            text = f"{left} changes are pending, and only Django sees them yet. Run cloakroom_sync until it succeeds."
-            warnings.warn(text, RuntimeWarning, stacklevel=1)
-        if left := PendingWrite.objects.using(using).filter(action=CLAIM).count():
-            raise CommandError(f"{left} people are not claimed yet, and vanish within seven days. Run migrate again.")
+    if is_flush:
+        return
+    left = finish_for_migration(using)
+    if plan and (count := left.filter(action=UPDATE).count()):
+        text = f"{count} changes are pending, and only Django sees them yet. Run cloakroom_sync with this token."
+        warnings.warn(text, RuntimeWarning, stacklevel=1)
+    if count := left.filter(action=CLAIM).count():
+        raise CommandError(f"{count} people are not claimed yet, and vanish within seven days. Run migrate again.")

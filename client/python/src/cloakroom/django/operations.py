@@ -17,7 +17,7 @@ from django.db.models.functions import Concat
 
 from .. import CloakroomError, Fields
 from .._errors import hides_variables
-from ._commit import finish_all
+from ._commit import finish_for_migration, principal
 from ._connection import batched, check_may_write, client, deposit_all, faults, states
 from ._pending import CLAIM, HAS_COLUMN, MOVED_OUT, PendingWrite, forget_columns, read_current, table_id
 from .fields import PersonalField, from_cloakroom, same, to_cloakroom, too_long
@@ -120,7 +120,7 @@ def _copy(app_label: str, entering: _Moves, leaving: _Moves, apps: Any, editor: 
     tables = {model: apps.get_model(app_label, model)._base_manager.using(db) for model in sorted(entering | leaving)}
     for rows in tables.values():
         _lock(rows, editor)
-    finish_all(db)
+    finish_for_migration(db)
     if entering and PendingWrite.objects.using(db).filter(action=MOVED_OUT).exists():
         raise CommandError("Cloakroom still has values that have moved out. Run cloakroom_sync --erase-moved first.")
     _warn_of_budgets(tables, entering)
@@ -249,7 +249,8 @@ def _move_in(rows: Any, fields: Mapping[str, str]) -> Iterator[str]:
                 row.pseudonym = result["id"]
         stored = [row for row, _ in batch if row.pseudonym]
         rows.bulk_update(stored, ["pseudonym"])
-        PendingWrite.objects.using(rows.db).bulk_create(PendingWrite(person=r.pseudonym, action=CLAIM) for r in stored)
+        claims = (PendingWrite(person=row.pseudonym, action=CLAIM, principal=principal()) for row in stored)
+        PendingWrite.objects.using(rows.db).bulk_create(claims)
 
 
 def _verify(rows: Any, fields: Mapping[str, str]) -> Iterator[str]:

@@ -1,6 +1,16 @@
+from typing import Any
+
+from django.core.management import CommandError
 from django.db import migrations, models
 
-from .._pending import next_try
+from .._pending import ERASE, NO_ROW, PendingWrite, next_try
+from ._columns import ADD_COLUMNS
+
+
+def _keep_erasures(_: Any, editor: Any) -> None:
+    erasures = models.Q(action=ERASE) | models.Q(action=NO_ROW, refused=True)
+    if count := PendingWrite.objects.using(editor.connection.alias).filter(erasures).count():
+        raise CommandError(f"{count} erasures are not done, and would be forgotten. Run cloakroom_sync first.")
 
 
 class Migration(migrations.Migration):
@@ -19,4 +29,6 @@ class Migration(migrations.Migration):
             ],
             options={"default_permissions": (), "unique_together": {("person", "action", "field")}},
         ),
+        migrations.SeparateDatabaseAndState(database_operations=ADD_COLUMNS),
+        migrations.RunPython(migrations.RunPython.noop, _keep_erasures, hints={"model_name": "pendingwrite"}),
     )
