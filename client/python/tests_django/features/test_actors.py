@@ -20,7 +20,7 @@ from cloakroom.django import as_actor, client
 from cloakroom.django._setting_checks import check_settings
 
 from .grants import Grants
-from .helpers import customer, fresh, requests
+from .helpers import customer, fresh, requests, sync
 from .models import Customer
 
 MIDDLEWARE = "cloakroom.django.middleware.ActorMiddleware"
@@ -155,6 +155,17 @@ class Actors(Grants, TransactionTestCase):
             client().as_actor("other").resolve([self.ada.pseudonym], ["email"])
         self.assertRaisesRegex(CloakroomError, "Actor", lambda: fresh(self.ada).email)
         self.assertRaises(TypeError, as_actor(Customer()).__enter__)
+
+    def test_the_daily_command_names_itself(self):
+        with self.calls_by("cloakroom_sync"):
+            self.assertEqual(sync("--without-rows", "ignore"), "ok")
+
+    def test_a_write_without_an_actor_raises_before_the_commit(self):
+        with as_actor("job"):
+            row = fresh(self.bob)
+            self.assertEqual(row.last_name, "Quill")
+        self.assertRaisesRegex(CloakroomError, "(?i)actor", row.delete)
+        self.assertEqual(Customer.objects.count(), 2)
 
     def test_the_check_misses_the_middleware_only_if_the_token_requires_an_actor(self):
         def warns():

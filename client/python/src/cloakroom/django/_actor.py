@@ -29,6 +29,14 @@ def actor_from(source: Source) -> Generator[None]:
 
 
 @contextmanager
+def default_actor(name: str) -> Generator[None]:
+    """Name a command of this app as the actor, unless its caller has named one. The token may require one."""
+    outer = _source.get()
+    with actor_from(lambda: outer() or name):
+        yield
+
+
+@contextmanager
 def as_actor(actor: Model | str | int | UUID) -> Generator[None]:
     """Record the reads and writes of the block under this actor. A user is named by their primary key."""
     key: object = getattr(actor, "pk", actor)

@@ -13,6 +13,7 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.models import signals
 
 from . import _rowless
+from ._actor import default_actor
 from ._connection import batched
 from ._instance import Person, PersonOptions, add_attribute
 from ._pending import forget_columns, has_outbox
@@ -154,6 +155,7 @@ def _record_table(model: Any, editor: Any, field: str = "") -> None:
         _rowless.record_table(db, model, field)
 
 
+@default_actor("migrate")
 def _fill_defaults(app_label: str, added: Sequence[Any], historical: Any, editor: Any) -> None:
     """Give the existing rows the default of a new field, as a column would. People who cannot be read get none."""
     for operation in added:

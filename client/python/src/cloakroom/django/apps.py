@@ -13,6 +13,7 @@ from django.db import DEFAULT_DB_ALIAS, connections, migrations
 from django.db.models.signals import post_migrate, pre_migrate
 
 from .._reports import hide_from_django
+from ._actor import default_actor
 from ._connection import client, may_write
 from .migrations._columns import add_missing_columns
 
@@ -65,6 +66,7 @@ def _lower_only_columns(forwards: Any, apps: Any, editor: Any) -> None:
         forwards(apps, editor)
 
 
+@default_actor("migrate")
 def _finish_migrations(using: str, plan: Any = None, **_: Any) -> None:
     """Claim the people whom a migration has moved in, also if an earlier run died before it could."""
     from ._commit import finish_for_migration  # models load after this module

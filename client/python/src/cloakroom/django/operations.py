@@ -17,6 +17,7 @@ from django.db.models.functions import Concat
 
 from .. import CloakroomError, Fields
 from .._errors import hides_variables
+from ._actor import default_actor
 from ._commit import finish_for_migration, principal
 from ._connection import batched, check_may_write, client, deposit_all, faults, states
 from ._pending import CLAIM, HAS_COLUMN, MOVED_OUT, PendingWrite, forget_columns, read_current, table_id
@@ -114,6 +115,7 @@ class _Move(Operation):
 
 
 @hides_variables
+@default_actor("migrate")
 def _copy(app_label: str, entering: _Moves, leaving: _Moves, apps: Any, editor: Any) -> None:
     """Stop the migration if a row has a problem. Nothing is lost, because no column is dropped yet."""
     db = editor.connection.alias

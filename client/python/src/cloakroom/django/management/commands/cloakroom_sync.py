@@ -10,6 +10,7 @@ from django.db.models import Count, Exists, OuterRef, Q, QuerySet
 
 from .... import CloakroomError
 from ...._errors import hides_variables
+from ..._actor import default_actor
 from ..._commit import WRITES, finish_all, principal, renew_drafts
 from ..._connection import (
     batched,
@@ -110,6 +111,7 @@ class Command(BaseCommand):
         )
 
     @hides_variables
+    @default_actor("cloakroom_sync")
     def handle(self, *_: Any, database: str, erase_moved: bool, **options: Any) -> None:
         check_may_write(database)
         self.db = database
