@@ -16,6 +16,9 @@ var (
 	goInternals = regexp.MustCompile(`(?m)^package (client|sealed)$|"cloakroom/internal/`)
 	jsInternals = regexp.MustCompile(`"\.\./|import\(.*\.test\.js`)
 
+	// goRemoved matches a name that "Breaking" in CHANGELOG.md removes. One use of it would keep all files from compiling.
+	goRemoved = regexp.MustCompile(`\.TakeBack\(`)
+
 	jsClient     = regexp.MustCompile(`"cloakroom-client|"\./fakes\.js"`)
 	needsNode    = regexp.MustCompile(`startNode\(|start_node\(|CLOAKROOM_ADDR`)
 	needsCluster = regexp.MustCompile(`CLOAKROOM_ADDR`)
@@ -93,7 +96,7 @@ func (c *currentCode) tapSuite(app, text string, args ...string) func(*testing.T
 func (c *currentCode) goSuites(t *testing.T, r release) (suites []oldSuite) {
 	var public []string
 	for _, file := range slices.Concat(r.glob(t, "client/*_test.go"), r.glob(t, "client/sealed/*_test.go")) {
-		if goInternals.MatchString(readText(t, file)) {
+		if text := readText(t, file); goInternals.MatchString(text) || goRemoved.MatchString(text) {
 			suites = append(suites, oldSuite{part: "new-go", file: filepath.Base(file)})
 		} else {
 			public = append(public, file)
