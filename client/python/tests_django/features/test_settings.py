@@ -9,6 +9,7 @@ from django.db import connections, transaction
 from django.test import TransactionTestCase, override_settings
 
 from cloakroom._call import Call, encode
+from cloakroom.django import client
 from cloakroom.django._connection import ask_for_database
 
 from .helpers import OwnNode, customer, flag, fresh, sync
@@ -69,6 +70,20 @@ class Settings(OwnNode, TransactionTestCase):
                     self.assertRaisesRegex(ImproperlyConfigured, r'CLOAKROOM\["database"\]', write)
                 self.assertRaises(ImproperlyConfigured, sync)
         self.assertEqual((fresh(ada).last_name, fresh(ada).email), ("Lovelace", "ada@example.org"))
+
+    def test_the_client_of_a_copy_only_reads(self):
+        ada = customer("ada", "Lovelace").pseudonym
+        with self.changed(database="db.example.org/shop"):
+            for write in (
+                lambda: client().update(ada, {"last_name": "Test"}),
+                lambda: client().deposit({"last_name": "Test"}),
+                lambda: client().erase(ada),
+                lambda: client().as_actor("job").schedule_erasure(ada),
+                lambda: client().mint_update(ada, ["last_name"], origin="https://shop.example"),
+            ):
+                self.assertRaisesRegex(ImproperlyConfigured, "own node", write)
+            self.assertEqual(client().name(ada, field="last_name"), "Lovelace")
+            self.assertEqual(Customer.objects.exclude(last_name="Noether").count(), 1)
 
     def test_the_line_in_the_error_is_all_that_is_missing(self):
         with self.changed(database=None):

@@ -13,10 +13,10 @@ from uuid import UUID
 
 from django.conf import settings
 from django.core.exceptions import BadRequest, ImproperlyConfigured
-from django.db import connections
+from django.db import DEFAULT_DB_ALIAS, connections
 
-from .. import Cloakroom, CloakroomError, Fields, Hits
-from .._call import Call, Drawn, encode, read_headers
+from .. import Cloakroom, CloakroomError, Fields, Hits, Written
+from .._call import Answer, Call, Drawn, encode, read_headers
 from .._errors import hides_variables
 from ._actor import current_actor
 
@@ -30,6 +30,7 @@ WITHHELD = frozenset[str]()
 """Stands for a value that the token may not read. No JSON value equals it, and it sorts like an empty one."""
 
 _OWN_SETTINGS = "domain", "database"
+_CHECK = "/v1/subjects/check"
 _T = TypeVar("_T")
 _refused: dict[Cloakroom, float] = {}  # when to try the action "read" again
 
@@ -54,6 +55,26 @@ class _Client(Cloakroom):
         if self._owner:
             return self._actor
         return current_actor() or self._actor
+
+    def _send(self, call: Call, changes: str | None = None) -> Answer:
+        _check_not_a_copy(call)
+        return super()._send(call, changes)
+
+    def _store(self, call: Call, changes: str | None = None) -> Written:
+        _check_not_a_copy(call)
+        return super()._store(call, changes)
+
+
+def _check_not_a_copy(call: Call) -> None:
+    """The application's own calls belong to no database, so any real one permits them."""
+    if _is_write(call) and not any(may_write(db) for db in connections):
+        check_may_write(DEFAULT_DB_ALIAS)
+
+
+def _is_write(call: Call) -> bool:
+    if call.path == "/v1/browser-grants":
+        return "write" in json.loads(call.body or "{}")
+    return call.method != "GET" and not call.reads and not call.path.startswith(_CHECK)
 
 
 @functools.cache
@@ -185,7 +206,7 @@ def states(people: Iterable[UUID]) -> dict[UUID, str]:
     found: dict[UUID, str] = {}
     for some in batched(people, 1000):
         body = encode(subjects=[{"id": str(person)} for person in some])
-        call = Call("POST", "/v1/subjects/check?details=true", client()._headers(), body, expect="states")
+        call = Call("POST", f"{_CHECK}?details=true", client()._headers(), body, expect="states")
         found.update(zip(some, client()._send(call).body["states"], strict=True))
     return found
 

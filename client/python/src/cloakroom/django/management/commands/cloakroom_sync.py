@@ -187,8 +187,8 @@ class Command(BaseCommand):
         finish_all(self.db, writes.filter(Q(principal__in=(own, "", gone or "")) | Q(action=CLAIM)))
         for name, count in writes.values_list("principal").annotate(Count("pk")).order_by("principal"):
             if name in (own, "", gone):
-                advice = "Run this again after the outage, budget or hold that the log names."
-                self.stdout.write(f"{count} writes wait for {own or 'this token'}. {advice}")
+                advice = "The log names the outage, budget, hold or refusal. Run this again once that is over."
+                self.stdout.write(f"{count} writes wait for {name or 'this token'}. {advice}")
             else:
                 advice = f"Run cloakroom_sync with its token. If it is gone, add --finish-for {name}."
                 self.stdout.write(f"{count} writes wait for {name}. {advice}")
@@ -242,7 +242,7 @@ class Command(BaseCommand):
     def _compare(self, used: set[str], without_rows: str) -> None:
         if unused := ", ".join(sorted(schema().keys() - used)):
             self.stdout.write(
-                f"No model has these fields: {unused}. Their values stay until you retire them in the schema."
+                f"No model has these fields: {unused}. Retire them in the schema, unless another program uses them."
             )
         try:
             recorded = self._check_recorded(without_rows)
