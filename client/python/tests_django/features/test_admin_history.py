@@ -6,6 +6,8 @@ from unittest import mock
 from django.contrib import admin
 from django.contrib.admin.models import CHANGE, LogEntry
 from django.contrib.contenttypes.models import ContentType
+from django.db import connection
+from django.db.models import Count
 from django.test import TestCase
 
 from .helpers import customer, requests
@@ -16,6 +18,11 @@ LIST = "/admin/features/visit/"
 
 def history() -> list[str]:
     return list(LogEntry.objects.order_by("pk").values_list("object_repr", flat=True))
+
+
+def query_missing_table(*_: object, **__: object) -> None:
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT 1 FROM missing")
 
 
 class History(TestCase):
@@ -48,6 +55,19 @@ class History(TestCase):
         self.client.post(f"{LIST}{self.visit.pk}/delete/", {"post": "yes"})
         self.client.post(LIST, {"action": "delete_selected", "_selected_action": others, "post": "yes"})
         self.assertEqual(history(), [f"Repair for {self.ada}"] * 3)
+
+    def test_an_annotated_number_stays_in_the_text(self) -> None:
+        with mock.patch.object(Visit, "__str__", lambda row: f"{row.count} calls of {row.customer.last_name}"):
+            LogEntry.objects.log_actions(self.root.pk, Visit.objects.annotate(count=Count("later")), CHANGE)
+        self.assertEqual(history(), [f"0 calls of {self.ada}"])
+
+    def test_an_entry_for_a_model_without_a_table_is_stored(self) -> None:
+        kind = ContentType.objects.get_for_model(Visit)
+        with mock.patch.object(ContentType, "get_object_for_this_type", query_missing_table):
+            LogEntry.objects.create(
+                user=self.root, content_type=kind, object_id="1", object_repr="Report", action_flag=CHANGE
+            )
+        self.assertEqual(history(), ["Report"])
 
     def test_every_way_to_a_value_is_covered(self) -> None:
         plain = f"Visit object ({self.visit.pk})"

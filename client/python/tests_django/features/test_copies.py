@@ -11,7 +11,7 @@ from django.db import NotSupportedError, connections, transaction
 from django.db.models import Count, Exists
 from django.test import TransactionTestCase, override_settings
 
-from cloakroom.django._natural_keys import guard
+from cloakroom.django._natural_keys import guard, guard_model
 
 from .helpers import OwnNode, customer, fresh
 from .models import Customer, Guest, Member, Order, Staff
@@ -112,6 +112,17 @@ class Copies(OwnNode, TransactionTestCase):
         self.assertEqual(dump(lambda row: (row.host.points, "King")), [(0, "King")])
         for natural_key in [lambda row: (row.last_name.lower(),), lambda row: (row.host.email,)]:
             self.assertRaises(serializers.base.SerializationError, dump, natural_key)
+
+    def test_another_use_of_the_name_natural_key_still_works(self):
+        order = Order.objects.create()
+        for member, use in (
+            (property(lambda row: "key"), lambda: order.natural_key),
+            (staticmethod(lambda: "key"), lambda: order.natural_key()),
+            (lambda row, text: text, lambda: order.natural_key(text="key")),
+        ):
+            with mock.patch.object(Order, "natural_key", member, create=True):
+                guard_model(Order)
+                self.assertEqual(use(), "key")
 
     def test_flush_warns(self):
         customer("ada")

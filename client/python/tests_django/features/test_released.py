@@ -1,5 +1,6 @@
 """What release 0.4.0 has left in the databases and migrations of applications."""
 
+import io
 from uuid import UUID
 
 from django.core.management import CommandError, call_command
@@ -63,3 +64,10 @@ class Upgrade(TransactionTestCase):
         self.migrate("cloakroom", "0001")
         self.assertTrue(self.has_principal())
         self.assertRaisesRegex(CommandError, "1 erasures are not done", self.migrate, "cloakroom", "zero")
+
+
+class Sql(TransactionTestCase):
+    def test_only_the_second_migration_adds_the_new_columns(self) -> None:
+        for name, adds in ("0001", False), ("0002", True):
+            sql = call_command("sqlmigrate", "cloakroom", name, stdout=io.StringIO())
+            self.assertEqual('"principal"' in sql, adds)

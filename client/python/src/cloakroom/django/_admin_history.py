@@ -2,13 +2,14 @@
 
 import functools
 from collections.abc import Callable
+from numbers import Number
 from types import SimpleNamespace
 from typing import Any
 
 from django.contrib.admin import ModelAdmin
 from django.contrib.admin.models import LogEntry, LogEntryManager
 from django.core.exceptions import ObjectDoesNotExist, ValidationError
-from django.db import models
+from django.db import DatabaseError, models, transaction
 from django.db.models.signals import pre_save
 
 from ._instance import Person, labelled
@@ -32,11 +33,19 @@ def _text_with_labels(row: Any, people: list[Person]) -> str:
     before = labelled.set(people)
     try:
         # A new instance has no related rows and no cached properties, which may hold values already.
-        return str(row._meta.model.from_db(row._state.db, names, [vars(row)[name] for name in names]))
+        fresh = row._meta.model.from_db(row._state.db, names, [vars(row)[name] for name in names])
+        vars(fresh).update(_annotated_numbers(row))
+        return str(fresh)
     except Exception:  # a label is no date, for example
         return models.Model.__str__(row)
     finally:
         labelled.reset(before)
+
+
+def _annotated_numbers(row: Any) -> dict[str, Any]:
+    """Return what a query has counted or summed up. A cached property has an attribute in the class."""
+    numbers = {name: value for name, value in vars(row).items() if isinstance(value, Number)}
+    return {name: value for name, value in numbers.items() if not hasattr(type(row), name)}
 
 
 class _Logged:
@@ -76,15 +85,16 @@ def _logged_formset(formset: Any) -> Any:
     )
 
 
-def _replace_text(instance: Any, raw: bool, **_: Any) -> None:
+def _replace_text(instance: Any, raw: bool, using: str, **_: Any) -> None:
     """An action can also create its entry itself, from `str(row)`."""
     if raw or any(callers("log_actions")):
         return
     if not instance.content_type or not instance.content_type.model_class():
         return
     try:
-        row = instance.get_edited_object()
-    except (ObjectDoesNotExist, ValidationError, ValueError):
+        with transaction.atomic(using):  # the model may have no table
+            row = instance.get_edited_object()
+    except (DatabaseError, ObjectDoesNotExist, ValidationError, ValueError):
         return
     people: list[Person] = []
     text = _text_with_labels(row, people)

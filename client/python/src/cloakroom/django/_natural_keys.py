@@ -2,6 +2,7 @@
 
 import copy
 import functools
+import inspect
 from collections.abc import Callable
 from typing import Any
 
@@ -16,19 +17,23 @@ from .fields import personal_fields
 def guard_all() -> None:
     """A model without personal fields can still have those of a related row in its key."""
     for model in apps.get_models():
-        if hasattr(model, "natural_key"):
-            model.natural_key = guard(model.natural_key)
+        guard_model(model)
 
 
-def guard(natural_key: Callable[[Any], Any]) -> Callable[[Any], Any]:
+def guard_model(model: Any) -> None:
+    if inspect.isfunction(inspect.getattr_static(model, "natural_key", None)):  # not a property or a column
+        model.natural_key = guard(model.natural_key)
+
+
+def guard(natural_key: Callable[..., Any]) -> Callable[..., Any]:
     """A key can spell a value in any way, so it counts which fields the method reads."""
 
     @functools.wraps(natural_key)
-    def call(row: Any) -> Any:
+    def call(row: Any, *args: Any, **kwargs: Any) -> Any:
         if not running_serializer():
-            return natural_key(row)
+            return natural_key(row, *args, **kwargs)
         unread = _without_values(row, {})
-        key = natural_key(unread)
+        key = natural_key(unread, *args, **kwargs)
         if _has_values(unread, set()):
             raise SerializationError(
                 f"The natural key of {row._meta.label} would put a personal value into the output. Leave out "

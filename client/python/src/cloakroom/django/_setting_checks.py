@@ -4,6 +4,7 @@ import os
 from collections.abc import Iterator
 from typing import Any
 
+from django.apps import apps
 from django.conf import settings
 from django.contrib.auth import get_user_model
 from django.core import checks
@@ -43,6 +44,8 @@ def _has_middleware() -> bool:
 
 
 def _check_user_key() -> Iterator[checks.CheckMessage]:
+    if not apps.is_installed("django.contrib.auth"):
+        return
     user: Any = get_user_model()
     key = user._meta.pk
     is_login = key.name == user.USERNAME_FIELD and isinstance(key, models.CharField | models.TextField)

@@ -4,7 +4,7 @@ from django.core.management import CommandError
 from django.db import migrations, models
 
 from .._pending import ERASE, NO_ROW, PendingWrite, next_try
-from ._columns import ADD_COLUMNS
+from ._columns import ADD_COLUMNS, AddColumnsEarly
 
 
 def _keep_erasures(_: Any, editor: Any) -> None:
@@ -29,6 +29,6 @@ class Migration(migrations.Migration):
             ],
             options={"default_permissions": (), "unique_together": {("person", "action", "field")}},
         ),
-        migrations.SeparateDatabaseAndState(database_operations=ADD_COLUMNS),
+        AddColumnsEarly(database_operations=ADD_COLUMNS),
         migrations.RunPython(migrations.RunPython.noop, _keep_erasures, hints={"model_name": "pendingwrite"}),
     )

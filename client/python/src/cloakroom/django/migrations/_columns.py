@@ -14,7 +14,7 @@ _TABLE = "cloakroom_pendingwrite"
 
 class _AddColumn(migrations.AddField):
     def database_forwards(self, app_label: str, schema_editor: Any, from_state: Any, to_state: Any) -> None:
-        if self.name not in column_names(schema_editor.connection, _TABLE):
+        if schema_editor.collect_sql or self.name not in column_names(schema_editor.connection, _TABLE):
             super().database_forwards(app_label, schema_editor, from_state, to_state)
 
     def database_backwards(self, app_label: str, schema_editor: Any, from_state: Any, to_state: Any) -> None:
@@ -26,6 +26,10 @@ ADD_COLUMNS = (
     _AddColumn("pendingwrite", "actor", models.CharField(max_length=256, default="", db_default="")),
     _AddColumn("pendingwrite", "refused", models.BooleanField(default=False, db_default=False)),
 )
+
+
+class AddColumnsEarly(migrations.SeparateDatabaseAndState):
+    reduces_to_sql = False  # sqlmigrate prints them with 0002_principal
 
 
 def column_names(connection: Any, table: str) -> set[str]:
