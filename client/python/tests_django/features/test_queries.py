@@ -11,7 +11,7 @@ from django.utils import translation
 from cloakroom import CloakroomError
 from cloakroom.django import client
 
-from .helpers import customer, flag, requests, usernames
+from .helpers import OwnNode, customer, flag, requests, usernames
 from .models import Customer, Guest, Order
 
 PEOPLE = [
@@ -159,7 +159,9 @@ class InTransaction(Queries, TestCase):
             self.found(last_name="O'Brien")
 
 
-class Committed(Queries, TransactionTestCase):
+class Committed(OwnNode, Queries, TransactionTestCase):
+    """A list with many people of other tests would be arranged instead of paged, so these have their own node."""
+
     def test_a_list_of_any_length_is_paged(self):
         with mock.patch("cloakroom.django._order._MAX_ARRANGED", 1), requests() as calls:
             self.assertEqual(usernames(Customer.objects.filter(points=0).order_by("last_name")), ["b", "z", "x"])
