@@ -1,7 +1,6 @@
 // Package charset converts text files to UTF-8, however an editor or a spreadsheet saved them.
 //
-// [Decode] converts a small file, and [NewReader] a stream. Both recognise UTF-16 and UTF-32.
-// A [Guess] detects Windows-1252, which has no byte order mark. The package has no global state.
+// [Decode] converts a small file, and [NewReader] a stream. Both follow a byte order mark, and never guess.
 package charset
 
 import (
@@ -13,7 +12,7 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/ianaindex"
 	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/encoding/unicode/utf32"
+	"golang.org/x/text/transform"
 )
 
 // Mark is the byte order mark of UTF-8.
@@ -34,58 +33,22 @@ func Named(name string) Encoding {
 	return e
 }
 
-// detectUnicode returns the Unicode encoding that a file's first bytes indicate, or nil.
-func detectUnicode(head []byte) Encoding {
-	begins := func(mark string) bool { return bytes.HasPrefix(head, []byte(mark)) }
-	switch {
-	case begins(Mark):
-		return encoding.Nop
-	case begins("\xff\xfe\x00\x00"), begins("\x00\x00\xfe\xff"):
-		return utf32.UTF32(utf32.LittleEndian, utf32.UseBOM)
-	case begins("\xff\xfe"), len(head) >= 4 && head[0] != 0 && head[1] == 0 && head[3] == 0:
-		return unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
-	case begins("\xfe\xff"), len(head) >= 4 && head[0] == 0 && head[1] != 0 && head[2] == 0:
-		return unicode.UTF16(unicode.BigEndian, unicode.UseBOM)
-	}
-	return nil
-}
-
-// NewReader returns src as UTF-8 without a byte order mark. It recognises UTF-16 and UTF-32.
-// It decodes other text with the given encoding, or passes it through if given is nil.
+// NewReader returns src as UTF-8 without a byte order mark. A mark of UTF-8 or UTF-16 decides the encoding.
+// Other text is decoded with the given encoding, or passed through if given is nil.
 // If the first line ends in a lone CR, every CR becomes LF.
 func NewReader(src io.Reader, given Encoding) io.Reader {
 	const lookAhead = 16 << 10
-	in := bufio.NewReaderSize(&stickyErrReader{src: src}, lookAhead)
-	head, _ := in.Peek(4)
-	if e := detectUnicode(head); e != nil {
-		given = e
+	if given == nil {
+		given = encoding.Nop
 	}
-	if given != nil && given != encoding.Nop {
-		in = bufio.NewReaderSize(given.NewDecoder().Reader(in), lookAhead)
-	}
-	head, _ = in.Peek(lookAhead)
-	if bytes.HasPrefix(head, []byte(Mark)) {
-		in.Discard(len(Mark))
-	}
+	in := bufio.NewReaderSize(transform.NewReader(src, unicode.BOMOverride(given.NewDecoder())), lookAhead)
+	head, _ := in.Peek(lookAhead) // a transform.Reader repeats its error
 	if i := bytes.IndexAny(head, "\r\n"); i >= 0 {
 		if rest := bytes.TrimLeft(head[i:], "\r"); len(rest) > 0 && rest[0] != '\n' {
 			return macLines{in}
 		}
 	}
 	return in
-}
-
-// stickyErrReader returns its first read error from every later Read. Otherwise Peek would swallow it.
-type stickyErrReader struct {
-	src io.Reader
-	err error
-}
-
-func (s *stickyErrReader) Read(p []byte) (n int, _ error) {
-	if s.err == nil {
-		n, s.err = s.src.Read(p)
-	}
-	return n, s.err
 }
 
 // macLines reads CR as LF.

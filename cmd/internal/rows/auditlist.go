@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"regexp"
 	"strings"
@@ -16,6 +17,9 @@ var (
 	auditJSONStart  = regexp.MustCompile(`^(\[\s*)?\{\s*"`)
 )
 
+// maxAuditPage limits one JSON document of `audit query`, in bytes.
+const maxAuditPage = 64 << 20
+
 // auditOpener recognises the two forms in which `audit query` lists people. For any other text it returns nil.
 func (f *File) auditOpener() opener {
 	switch top := bytes.TrimSpace(head(f.text(f.in.preview()), 4<<10)); {
@@ -24,7 +28,8 @@ func (f *File) auditOpener() opener {
 	case auditJSONStart.Match(top):
 		return func(raw io.Reader) records {
 			names := cellsOf("id", "first", "last", "actions", "fields", "addresses")
-			return &auditJSON{pages: json.NewDecoder(f.text(raw)), ahead: [][][]byte{names}}
+			page := &io.LimitedReader{R: f.text(raw)}
+			return &auditJSON{page: page, pages: json.NewDecoder(page), ahead: [][][]byte{names}}
 		}
 	}
 	return nil
@@ -59,6 +64,7 @@ func (t *auditTable) Record() (cells [][]byte, line, cell int, err error) {
 
 // auditJSON reads one JSON document for each page of the answer. Its lines are those of the equivalent table.
 type auditJSON struct {
+	page       *io.LimitedReader
 	pages      *json.Decoder
 	ahead      [][][]byte
 	line       int
@@ -76,7 +82,10 @@ func (j *auditJSON) Record() (cells [][]byte, line, cell int, err error) {
 			Next string
 			Gaps []struct{}
 		}
+		j.page.N = maxAuditPage
 		switch err := j.pages.Decode(&page); {
+		case j.page.N == 0:
+			return nil, j.line, 0, fmt.Errorf("a page of the JSON has more than %d MiB: save the list as CSV", maxAuditPage>>20)
 		case err == io.EOF && !j.more:
 			return nil, j.line, 0, err
 		case err != nil, page.People == nil: // the decoder's error may quote the input

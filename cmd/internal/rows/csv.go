@@ -1,181 +1,148 @@
 package rows
 
 import (
+	"bufio"
 	"bytes"
+	"encoding/csv"
+	"errors"
+	"fmt"
 	"io"
+
+	"cloakroom/internal/charset"
 )
 
-// CSV reads records. It reads valid input as encoding/csv does: lines end with LF or CRLF, empty lines
-// are skipped, and CRLF inside quotes becomes LF.
-//
-// It differs for broken records. A record is limited to [MaxRecord], and after a fault reading
-// continues on the record's second line. So an unclosed quote loses one row, not the rest of the file.
+// maxMapRecord is the limit of [NewCSV], in bytes. A crash can leave a long run of zeros at the end of a map.
+const maxMapRecord = 64 << 20
+
+// CSV reads records with encoding/csv, and limits their size.
 type CSV struct {
-	buf   *buffer
-	comma byte
-
-	// Deviations from RFC 4180:
-	lenient  bool // spaces may surround a quoted cell, and TSV may have quotes inside a plain one
-	escapes  bool // a backslash escapes the next byte
-	noQuotes bool // with escapes: a quote is an ordinary character
-
-	line   int // of data[0], from 1
+	reader *csv.Reader
+	feed   *csvFeed
+	text   []byte // the memory behind cells
 	cells  [][]byte
-	text   []byte // unquoted cells, when they differ from the file
-	spans  []span
-	broken []byte // the first line of the last record with a misplaced quote
-	rewind int    // bytes of the last record that Rewind gives back
+	err    error // the final one
 }
 
-// span locates a cell in CSV.text or in the buffer.
-type span struct {
-	from, to int
-	unquoted bool // in CSV.text, not in the buffer
-}
-
-// NewCSV returns a reader of records whose cells are separated by comma. The separator must not be
+// NewCSV returns a reader of a map, or of other text that follows RFC 4180. The separator must not be
 // a quote or a line end.
 func NewCSV(src io.Reader, comma byte) (*CSV, error) {
-	c := &CSV{buf: newBuffer(src), comma: comma, line: 1}
-	if err := c.buf.start(); err != nil {
+	in := bufio.NewReader(src)
+	start, err := in.Peek(len(charset.Mark))
+	if err != nil && err != io.EOF {
 		return nil, err
+	}
+	if bytes.HasPrefix(start, []byte("\xff\xfe")) || bytes.HasPrefix(start, []byte("\xfe\xff")) {
+		return nil, ErrUTF16
+	}
+	c := newCSV(in, comma, maxMapRecord, nil)
+	if string(start) == charset.Mark {
+		skipped, _ := in.Discard(len(start))
+		c.feed.lines.offset = int64(skipped)
 	}
 	return c, nil
 }
 
-// Offset returns how many bytes of the file are consumed.
-func (c *CSV) Offset() int64 { return c.buf.offset }
-
-// scan is the outcome of scanning a record.
-type scan uint8
-
-const (
-	scanDone     scan = iota
-	scanMore          // the record continues beyond the buffer
-	scanBare          // a quote inside a cell that does not begin with one
-	scanQuote         // text after the closing quote
-	scanUnclosed      // the file ends inside quotes
-)
-
-var scanReasons = map[scan]string{
-	scanBare:     "a quote appears inside a cell that is not quoted",
-	scanQuote:    "text follows the closing quote",
-	scanUnclosed: "a quote is opened and never closed",
+// newCSV returns a reader of records of up to limit bytes. The dialect may be nil.
+func newCSV(src io.Reader, comma byte, limit int, d *dialect) *CSV {
+	feed := &csvFeed{lines: newLineReader(src, limit), limit: limit, dialect: d}
+	reader := csv.NewReader(feed)
+	reader.Comma = rune(comma)
+	reader.FieldsPerRecord = -1
+	reader.ReuseRecord = true
+	return &CSV{reader: reader, feed: feed}
 }
+
+// Offset returns how many bytes of the file are consumed.
+func (c *CSV) Offset() int64 { return c.feed.lines.offset }
+
+// lastLine returns the line on which the last record ends.
+func (c *CSV) lastLine() int { return c.feed.lines.line }
 
 // Record returns the cells of the next record and the line on which it begins. If the error is a
-// *[Fault], it has no column name, and cell is the position of the faulty cell. The cells are valid
-// until the next call.
+// *[Fault], it has no column name, and cell is the position of the faulty cell. Any other error is final.
+// The cells are valid until the next call.
 func (c *CSV) Record() (cells [][]byte, line, cell int, err error) {
-	for {
-		n, ok := c.buf.line()
-		line = c.line
-		switch {
-		case !ok:
-			c.buf.skipLine()
-			c.line++
-			return nil, line, 0, &Fault{Line: line, Reason: reasonTooLong}
-		case n == 0 && c.buf.err != io.EOF:
-			return nil, line, 0, c.buf.err
-		case n == 0:
-			return nil, line, 0, io.EOF
-		}
-		text := trimEnd(c.buf.data[:n], c.buf.err == io.EOF && n == len(c.buf.data))
-		if len(text) == 0 {
-			c.buf.consume(n)
-			c.line++
-			continue
-		}
-		if bytes.IndexByte(text, '"') < 0 && (!c.escapes || bytes.IndexByte(text, '\\') < 0) {
-			c.split(text)
-			c.buf.consume(n)
-			c.line++
-			c.rewind = 0
-			return c.cells, line, 0, nil
-		}
-		return c.quoted()
+	if c.err != nil {
+		return nil, c.feed.start, 0, c.err
 	}
-}
-
-// trimEnd cuts LF, CRLF, and a CR that is the last byte of the file.
-func trimEnd(line []byte, last bool) []byte {
-	n := len(line)
-	if n > 0 && line[n-1] == '\n' {
-		n--
-		last = true
+	c.feed.size = 0
+	record, err := c.reader.Read()
+	line = c.feed.start
+	if err != nil {
+		return nil, line, len(record), c.explain(err)
 	}
-	if last && n > 0 && line[n-1] == '\r' {
-		n--
-	}
-	return line[:n]
-}
-
-// split cuts a line without quotes.
-func (c *CSV) split(text []byte) {
+	c.text = c.text[:0]
 	c.cells = c.cells[:0]
-	for {
-		i := bytes.IndexByte(text, c.comma)
-		if i < 0 {
-			c.cells = append(c.cells, text)
-			return
-		}
-		c.cells, text = append(c.cells, text[:i]), text[i+1:]
+	for _, text := range record {
+		from := len(c.text)
+		c.text = append(c.text, text...)
+		c.cells = append(c.cells, c.text[from:len(c.text):len(c.text)])
 	}
-}
-
-// quoted reads a record with quotes or escapes in its first line.
-func (c *CSV) quoted() (cells [][]byte, line, cell int, err error) {
-	line = c.line
-	n, lines, outcome := c.scan()
-	for outcome == scanMore && len(c.buf.data) <= MaxRecord && c.buf.err == nil {
-		c.buf.fill()
-		n, lines, outcome = c.scan()
-	}
-	if outcome == scanMore && c.buf.err != nil && c.buf.err != io.EOF {
-		return nil, line, 0, c.buf.err
-	}
-	if outcome != scanDone || n > MaxRecord {
-		reason, ok := scanReasons[outcome]
-		if !ok {
-			reason = reasonTooLong
-		}
-		cell = len(c.spans)
-		first, _ := c.buf.line()
-		c.broken = append(c.broken[:0], c.buf.data[:first]...)
-		c.buf.skipLine()
-		c.line++
-		return nil, line, cell, &Fault{Line: line, Reason: reason}
-	}
-	c.cells = c.cells[:0]
-	for _, s := range c.spans {
-		from := c.buf.data
-		if s.unquoted {
-			from = c.text
-		}
-		c.cells = append(c.cells, from[s.from:s.to:s.to])
-	}
-	first, _ := c.buf.line()
-	c.rewind = n - first
-	c.buf.consume(n)
-	c.line += lines
 	return c.cells, line, 0, nil
 }
 
-// Rewind goes back to the second line of the last record, if that had several lines. Call it after
-// rejecting such a record, because a stray quote has probably joined separate rows. The record's
-// cells are invalid afterwards.
-func (c *CSV) Rewind() {
-	if c.rewind == 0 {
-		return
+// explain returns a [Fault] for a misplaced quote within one line. After a quote that has joined several lines,
+// nothing shows where the next record begins, so that error is final.
+func (c *CSV) explain(err error) error {
+	line := c.feed.start
+	switch {
+	case !errors.As(err, new(*csv.ParseError)):
+		c.err = err
+	case c.lastLine() > line:
+		c.err = fmt.Errorf("line %d: a quote is opened and not closed at the end of a cell, so the rest of the file cannot be read: "+
+			"correct the quotes of that record", line)
+	case errors.Is(err, csv.ErrBareQuote):
+		return &Fault{Line: line, Reason: "a quote appears inside a cell that is not quoted"}
+	case c.feed.ended:
+		return &Fault{Line: line, Reason: "a quote is opened and never closed"}
+	default:
+		return &Fault{Line: line, Reason: "text follows the closing quote"}
 	}
-	// The buffer still holds the record, because only fill moves data.
-	at := len(c.buf.all) - cap(c.buf.data) - c.rewind
-	given := c.buf.all[at : at+c.rewind]
-	c.line -= bytes.Count(given, []byte("\n"))
-	if n := len(given); given[n-1] != '\n' {
-		c.line-- // the last line of the file
+	return c.err
+}
+
+// csvFeed gives encoding/csv one line at a time. So it knows the size and the lines of the current record.
+type csvFeed struct {
+	lines   *lineReader
+	limit   int
+	dialect *dialect
+
+	start  int    // the first line of the record
+	size   int    // of the record so far
+	latest []byte // the last line, as the file has it
+	unread []byte // the rest of that line, as encoding/csv gets it
+	ended  bool
+}
+
+func (f *csvFeed) Read(p []byte) (int, error) {
+	for len(f.unread) == 0 {
+		if f.size == 0 {
+			f.start = f.lines.line + 1
+		}
+		text, err := f.lines.next()
+		if err != nil {
+			f.ended = true
+			return 0, err
+		}
+		if f.size == 0 && len(trimEnd(text)) == 0 {
+			continue
+		}
+		f.size += len(text)
+		if f.size > f.limit {
+			return 0, tooLong(f.start)
+		}
+		f.latest = text
+		f.unread = text
+		if f.dialect != nil {
+			f.unread = f.dialect.rewrite(text)
+		}
 	}
-	c.buf.data = c.buf.all[at : at+c.rewind+len(c.buf.data)]
-	c.buf.offset -= int64(c.rewind)
-	c.rewind = 0
+	n := copy(p, f.unread)
+	f.unread = f.unread[n:]
+	return n, nil
+}
+
+// trimEnd cuts LF, CRLF, and a CR that is the last byte of the file.
+func trimEnd(line []byte) []byte {
+	return bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
 }

@@ -18,6 +18,10 @@ func readAll(t testing.TB, src io.Reader) (all []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return recordsOf(c)
+}
+
+func recordsOf(c *CSV) (all []string) {
 	for {
 		cells, line, cell, err := c.Record()
 		var fault *Fault
@@ -27,7 +31,7 @@ func readAll(t testing.TB, src io.Reader) (all []string) {
 		case errors.As(err, &fault):
 			all = append(all, fmt.Sprintf("%d: cell %d: %s", line, cell, fault.Reason))
 		case err != nil:
-			t.Fatal(err)
+			return append(all, fmt.Sprintf("%d: the end", line))
 		default:
 			all = append(all, fmt.Sprintf("%d: %q", line, cells))
 		}
@@ -51,8 +55,9 @@ func TestCSVSplitsRecordsAndContinuesAfterABadQuote(t *testing.T) {
 		{"empty", "", nil},
 		{"bare quote", "a,b\"c\nd,e\n", []string{"1: cell 1: a quote appears inside a cell that is not quoted", `2: ["d" "e"]`}},
 		{"text behind quote", "\"a\"b,c\nd,e\n", []string{"1: cell 0: text follows the closing quote", `2: ["d" "e"]`}},
-		{"quote never closed", "a,\"b\nc,d\ne,f", []string{"1: cell 1: a quote is opened and never closed", `2: ["c" "d"]`, `3: ["e" "f"]`}},
-		{"quote closed by another row's", "\"a,b\nc,d\n\"e\",f\n", []string{"1: cell 0: text follows the closing quote", `2: ["c" "d"]`, `3: ["e" "f"]`}},
+		{"quote never closed", "a,\"b\nc,d\ne,f", []string{"1: the end"}},
+		{"quote open in the last line", "a\nb,\"c", []string{`1: ["a"]`, "2: cell 1: a quote is opened and never closed"}},
+		{"quote closed by another row's", "\"a,b\nc,d\n\"e\",f\n", []string{"1: the end"}},
 	} {
 		if got := readAll(t, strings.NewReader(test.file)); !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: got %q, want %q", test.what, got, test.want)
@@ -71,22 +76,62 @@ func TestUTF16IsRefused(t *testing.T) {
 	}
 }
 
-// A record must fit MaxRecord, quoted or not, and the next one is still read.
-func TestAnOverlongRecordIsRefusedAndTheNextIsStillRead(t *testing.T) {
-	long := strings.Repeat("x", MaxRecord)
-	for _, file := range []string{
-		"a,b\n" + long + long + "\nc,d\n",
-		"a,b\n\"" + strings.Repeat(long[:1023]+"\n", MaxRecord>>9) + "\nc,d\n",
+// endless repeats a text for ever, and counts the bytes that are read.
+type endless struct {
+	text string
+	read int
+}
+
+func (e *endless) Read(p []byte) (int, error) {
+	for i := range p {
+		p[i] = e.text[(e.read+i)%len(e.text)]
+	}
+	e.read += len(p)
+	return len(p), nil
+}
+
+// hugeFile is a file of a terabyte, which fails if much of it is read.
+type hugeFile struct {
+	start string
+	endless
+}
+
+func (h *hugeFile) Seek(_ int64, whence int) (int64, error) {
+	return int64(whence/io.SeekEnd) << 40, nil
+}
+
+func (h *hugeFile) ReadAt(p []byte, offset int64) (int, error) {
+	if h.read > 16*MaxRecord {
+		return 0, errors.New("read too far")
+	}
+	n := copy(p, h.start[min(int(offset), len(h.start)):])
+	h.Read(p[n:])
+	return len(p), nil
+}
+
+func TestAnOverlongRecordIsRefusedWithoutReadingItAll(t *testing.T) {
+	const long, deep = "line 2: the record has more than 1 MiB", "line 2: the JSON is nested more than 10000 levels deep"
+	for _, test := range []struct{ start, rest, want string }{
+		{"email\n", "x", long},
+		{"{}\n{\"email\":\"", "x", long},
+		{"[{},\n{\"email\":\"", "x", long},
+		{"{\"users\":[\n{\"email\":[", "1,", long},
+		{"{\n\"note\":\"", "x", long},
+		{"[{},\n{\"email\":", "[", deep},
+		{"{\n\"note\":", "[", deep},
 	} {
-		got := readAll(t, strings.NewReader(file))
-		want := "2: cell 0: " + reasonTooLong
-		if got[1] != want || !strings.HasSuffix(got[len(got)-1], `["c" "d"]`) {
-			t.Errorf("got %q … %q", got[1], got[len(got)-1])
+		_, err := Open(&hugeFile{test.start, endless{text: test.rest}}, config())
+		if err == nil || !strings.Contains(err.Error(), test.want) {
+			t.Errorf("%q: got %v, want %q", test.start, err, test.want)
 		}
 	}
-	fits := "\"" + long[:MaxRecord-3] + "\"\n"
-	if got := readAll(t, strings.NewReader(fits)); len(got) != 1 || strings.Contains(got[0], "cell") {
-		t.Errorf("a record of MaxRecord bytes is refused")
+	quoted := io.MultiReader(strings.NewReader("\n\""), &endless{text: "x\n"})
+	if _, _, _, err := newCSV(quoted, ',', MaxRecord, nil).Record(); err == nil || !strings.Contains(err.Error(), long) {
+		t.Errorf("an unclosed quote: got %v", err)
+	}
+	fits := "\"" + strings.Repeat("x", MaxRecord-3) + "\"\n"
+	if _, _, _, err := newCSV(strings.NewReader(fits), ',', MaxRecord, nil).Record(); err != nil {
+		t.Errorf("a record of MaxRecord bytes: %v", err)
 	}
 }
 
@@ -103,28 +148,21 @@ func TestAReadErrorIsNotMistakenForEOF(t *testing.T) {
 	}
 }
 
-func TestRewindContinuesAtTheSecondLineOfTheLastRecord(t *testing.T) {
-	for _, end := range []string{"\n", ""} {
-		file := "\"a\nb,c\nd\"" + end
-		for _, src := range []io.Reader{strings.NewReader(file), iotest.OneByteReader(strings.NewReader(file))} {
-			c, err := NewCSV(src, ',')
-			if err != nil {
-				t.Fatal(err)
-			}
-			if _, line, _, err := c.Record(); line != 1 || err != nil {
-				t.Fatal(line, err)
-			}
-			c.Rewind()
-			cells, line, _, err := c.Record()
-			if err != nil || line != 2 || fmt.Sprintf("%q", cells) != `["b" "c"]` {
-				t.Errorf("after Rewind: line %d, %q, %v", line, cells, err)
-			}
-			if _, line, _, err = c.Record(); line != 3 || err == nil || err == io.EOF {
-				t.Errorf("line %d, %v", line, err)
-			}
-			if _, _, _, err = c.Record(); err != io.EOF || c.Offset() != int64(len(file)) {
-				t.Errorf("at the end: %v, offset %d", err, c.Offset())
-			}
+func TestDialectsKeepTheirCellsAndLines(t *testing.T) {
+	for _, test := range []struct {
+		dialect    dialect
+		file, want string
+	}{
+		{dialect{comma: ','}, "=\"07\", \"a\n\"\"b\" ,c\nd", `1: ["=\"07\"" "a\n\"b" "c"];3: ["d"]`},
+		{dialect{comma: ','}, "\"a\" \"b\"\nc", `1: cell 0: text follows the closing quote;2: ["c"]`},
+		{dialect{comma: '\t'}, "\ta \"b\"\t\"c\"\r\n", `1: ["" "a \"b\"" "c"]`},
+		{dialect{comma: ',', escapes: true}, `"a\n\"",\N,b\,` + "\\\nc\r\nd,", `1: ["a\n\"" "\\N" "b,\nc"];3: ["d" ""]`},
+		{dialect{comma: ',', escapes: true}, "\"a\"b\nc\\t", `1: cell 0: text follows the closing quote;2: ["c\t"]`},
+		{dialect{comma: '\t', escapes: true, noQuotes: true}, "\"a\tb\n", `1: ["\"a" "b"]`},
+	} {
+		got := recordsOf(newCSV(strings.NewReader(test.file), test.dialect.comma, MaxRecord, &test.dialect))
+		if got := strings.Join(got, ";"); got != test.want {
+			t.Errorf("%q: got %s, want %s", test.file, got, test.want)
 		}
 	}
 }
@@ -155,7 +193,7 @@ func FuzzCSV(f *testing.F) {
 				t.Fatalf("only %d records, encoding/csv has more", i)
 			}
 			if err != nil {
-				if !strings.Contains(ours[i], ": cell") {
+				if strings.HasSuffix(ours[i], "]") {
 					t.Fatalf("record %d is %s, encoding/csv refuses it: %v", i, ours[i], err)
 				}
 				break
@@ -163,6 +201,14 @@ func FuzzCSV(f *testing.F) {
 			line, _ := theirs.FieldPos(0)
 			if want := fmt.Sprintf("%d: %q", line, cells); ours[i] != want {
 				t.Fatalf("record %d is %s, want %s", i, ours[i], want)
+			}
+		}
+		if !strings.Contains(strings.Join(ours, ""), ": cell") && !strings.Contains(strings.Join(ours, ""), "the end") {
+			for _, escapes := range []bool{false, !strings.Contains(file, `\`)} {
+				got := recordsOf(newCSV(strings.NewReader(file), ',', MaxRecord, &dialect{comma: ',', escapes: escapes}))
+				if !reflect.DeepEqual(got, ours) {
+					t.Fatalf("as a dialect: %q, want %q", got, ours)
+				}
 			}
 		}
 		if again := readAll(t, iotest.HalfReader(iotest.DataErrReader(strings.NewReader(file)))); !reflect.DeepEqual(ours, again) {

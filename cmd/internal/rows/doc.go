@@ -2,7 +2,7 @@
 //
 // [Open] detects a file's format, and checks its columns against a [Config]. [File.Rows] then returns
 // a [Reader], whose Next method yields one [Row] or one [Fault] at a time. [OpenList] reads the same
-// tables for the commands that need only their pseudonyms. [CSV] is the underlying tokenizer.
+// tables for the commands that need only their pseudonyms. [NewCSV] reads a map.
 //
 // A Fault names a line and a column, but never their content, which is personal data. Even column
 // names are reported only if the caller knows them already, because the first line of a file without
@@ -71,7 +71,6 @@ var (
 
 // The reasons of faults that more than one reader gives.
 const (
-	reasonTooLong   = "the record is too long, or a quote is opened and never closed"
 	reasonNotUTF8   = "not valid UTF-8: name the file's encoding with --encoding, as in windows-1252"
 	reasonNoKey     = "the cell is empty, and it must name the row"
 	reasonCellError = "is the error of a formula: correct the cell"

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -14,127 +13,184 @@ import (
 // These match the names of members, after [Fold].
 var (
 	peopleName = regexp.MustCompile(`(users|people|persons|members|customers|contacts|employees|subscribers)$`)
-	countName  = regexp.MustCompile(`^((@odata\.|user)?count|` +
-		`total(count|results|size|items|elements|entries|records|users)?)$`)
-	pagingName = regexp.MustCompile(`^(meta(data)?|pagination|paging|page(info)?|resultinfo)$`)
-	offsetName = regexp.MustCompile(`^(offset|limit|start|page|next)`)
+	resultName = regexp.MustCompile(`^(data|value|results?|items|records|rows|resources)$`)
 	groupName  = regexp.MustCompile(`(groups|teams|organi[sz]ations|companies)$`) // they have addresses too
+	personName = regexp.MustCompile(`^(email|(user|first|last)name)$`)            // hardly any object but a person has it
 )
 
-// personMember matches a member that hardly any object but a person has.
-var personMember = regexp.MustCompile(`(?i)"(e_?mail|(user|first|last)_?name)"\s*:`)
+// maxLists is how many lists of people an [outline] keeps, and how many others.
+const maxLists = 32
 
-// document is what a [jsonSplitter] has seen around the list that it reads.
-type document struct {
-	records     int       // in the list, or in all lists of a file with several pages
-	total       statement // the largest member named just "total", which can also be an amount
-	count       statement // the largest other count beside a list
-	hasCurrency bool
-	hasOffset   bool // or another sign of paging
-	otherLists  int  // of people
+// outline is what a [jsonWalker] has seen around the records.
+type outline struct {
+	lists     []*jsonList
+	paging    paging
+	isPerson  bool // the document has a member that the import uses
+	isSubject bool // the document has the API's form
 }
 
-// statement is a member that states a number of people.
-type statement struct {
-	people int
-	name   string
+// jsonList describes a list in a document.
+type jsonList struct {
+	folded string // its path
+	shown  string // its path, with NAME for each part that can be personal data
 	line   int
+	atTop  bool
+
+	isNamed    bool // its name says that it has people
+	isResult   bool // it has a name that APIs give to any result
+	isValue    bool // the import uses a person's member of this name
+	isEmpty    bool
+	hasObjects bool
+	hasPeople  bool
+	records    int // in all documents
 }
 
-// observe records what a member beside the list says about its length.
-func (d *document) observe(name string, line int, value []byte) {
-	folded := Fold(name)
-	d.hasCurrency = d.hasCurrency || strings.HasPrefix(folded, "currency")
-	d.hasOffset = d.hasOffset || offsetName.MatchString(folded)
-	largest := &d.count
-	if folded == "total" {
-		largest = &d.total
-	}
-	if people := statedCount(name, value); people > largest.people {
-		*largest = statement{people, name, line}
-	}
-}
-
-// stated returns the largest count that probably means people.
-func (d *document) stated() statement {
-	isComplete := d.count.people == d.records && !d.hasOffset
-	if d.hasCurrency || isComplete || d.count.people > d.total.people {
-		return d.count
-	}
-	return d.total
-}
-
-// skipMember reads the value of a member that does not lead to the list, and warns if that holds people.
-func (c *jsonSplitter) skipMember(name string) error {
-	first := c.firstObject()
-	line := c.line
-	isNamed := peopleName.MatchString(Fold(name))
-	hasPerson := personMember.Match(first) && !groupName.MatchString(Fold(name))
-	if first != nil && (isNamed || hasPerson) {
-		c.warnOfList(line, name, isNamed)
-	}
-	value, err := c.value()
-	c.document.observe(name, line, value)
-	return err
-}
-
-// firstObject returns the beginning of the first element if the next value is a list of objects, and else nil.
-func (c *jsonSplitter) firstObject() []byte {
-	const size = 1 << 10
-	if c.peek() != '[' {
-		return nil
-	}
-	for len(c.buf.data) < size && c.buf.fill() {
-	}
-	text := bytes.TrimSpace(c.buf.data[1:])
-	if !bytes.HasPrefix(text, []byte("{")) {
-		return nil
-	}
-	n, _ := new(extent).scan(text[:min(len(text), size)])
-	return text[:n]
-}
-
-// warnOfList warns of another list of people. It quotes only a name that says so or that looks like a column's,
-// because any other can be personal data.
-func (c *jsonSplitter) warnOfList(line int, name string, isNamed bool) {
-	c.document.otherLists++
-	if c.document.otherLists > maxDoubts {
-		return
-	}
-	compared := name
-	if isNamed {
-		compared = strings.ToLower(name)
-	}
-	if !columnLike.MatchString(compared) {
-		name = "NAME"
-	}
-	path := strings.Join(append(slices.Clone(c.path[:c.depth-1]), name), ".")
-	c.note(fmt.Sprintf("warning: line %d has another list that may hold people, and is left out: "+
-		"import it in a run of its own, with --list %s", line, path))
-}
-
-// statedCount returns the number of people that a member states, as "count" and "meta.total" do, or 0.
-func statedCount(name string, value []byte) int {
-	if countName.MatchString(Fold(name)) {
-		count, _ := strconv.Atoi(strings.TrimSuffix(string(bytes.Trim(value, `"`)), ".0"))
-		return count
-	}
-	most := 0
-	if pagingName.MatchString(Fold(name)) && jsontext.Value(value).Kind() == '{' && jsontext.Value(value).IsValid() {
-		for name, inner := range members(value) {
-			if inner[0] != '{' {
-				most = max(most, statedCount(string(name), inner))
-			}
+// describeList describes a list by its path and the first bytes after its name.
+func describeList(path []string, line int, start []byte) *jsonList {
+	name := Fold(path[len(path)-1])
+	l := &jsonList{folded: Fold(strings.Join(path, ".")), line: line, atTop: len(path) == 1}
+	l.isNamed = peopleName.MatchString(name)
+	l.isResult = resultName.MatchString(name)
+	for i, part := range path {
+		compared := part
+		if peopleName.MatchString(Fold(part)) || resultName.MatchString(Fold(part)) || part == "_embedded" {
+			compared = Fold(part)
+		}
+		if !columnLike.MatchString(compared) {
+			path[i] = "NAME"
 		}
 	}
-	return most
+	l.shown = strings.Join(path, ".")
+
+	decoder := jsontext.NewDecoder(bytes.NewBuffer(bytes.TrimLeft(start, ": \t\r\n")))
+	_, _ = decoder.ReadToken() // the opening bracket
+	l.isEmpty = decoder.PeekKind() == ']'
+	l.hasObjects = decoder.PeekKind() == '{'
+	l.hasPeople = l.hasObjects && (l.isNamed || (!groupName.MatchString(name) && hasPersonMember(decoder)))
+	return l
 }
 
-// checkCount warns at the end of the file if that states more people than it has.
-func (c *jsonSplitter) checkCount() {
-	records := c.document.records
-	if s := c.document.stated(); s.people > records {
-		c.note(fmt.Sprintf("warning: line %d counts %d people in %q, but the list has %d: "+
-			"if the file is one page of an export, import the other pages too", s.line, s.people, s.name, records))
+// hasPersonMember reports whether the next object has a member such as email.
+func hasPersonMember(decoder *jsontext.Decoder) bool {
+	for {
+		token, err := decoder.ReadToken()
+		if err != nil || decoder.StackDepth() == 1 {
+			return false
+		}
+		parent, tokens := decoder.StackIndex(decoder.StackDepth())
+		isName := token.Kind() == '"' && parent == '{' && tokens%2 == 1
+		if isName && personName.MatchString(Fold(token.String())) {
+			return true
+		}
 	}
+}
+
+// add keeps a list that may be meant, and returns the entry for its path.
+func (o *outline) add(list *jsonList, isMeant bool) *jsonList {
+	if known := o.find(list.folded); known != nil {
+		return known
+	}
+	limit := maxLists
+	if list.hasPeople {
+		limit += maxLists
+	}
+	mayBeMeant := list.hasPeople || (list.atTop && list.hasObjects) || (list.isResult && list.hasObjects) ||
+		(list.atTop && list.isEmpty && (list.isNamed || list.isResult))
+	if isMeant || (mayBeMeant && len(o.lists) < limit) {
+		o.lists = append(o.lists, list)
+	}
+	return list
+}
+
+func (o *outline) find(folded string) *jsonList {
+	if i := slices.IndexFunc(o.lists, func(l *jsonList) bool { return l.folded == folded }); i >= 0 {
+		return o.lists[i]
+	}
+	return nil
+}
+
+func (o *outline) filter(keep func(*jsonList) bool) []*jsonList {
+	return slices.DeleteFunc(slices.Clone(o.lists), func(l *jsonList) bool { return !keep(l) })
+}
+
+// choose returns the folded path of the list of people, or "" if the document is a person itself.
+// That list is "users", or else the only one at the top of a document that is no person.
+func (o *outline) choose() (string, error) {
+	users := o.find("users")
+	atTop := o.filter(func(l *jsonList) bool { return l.atTop })
+	besidePerson := o.filter(func(l *jsonList) bool {
+		return l.atTop && l.hasPeople && !l.isValue && (l.isNamed || l.isResult)
+	})
+	switch {
+	case o.isSubject:
+		return "", nil
+	case users != nil && (users.hasObjects || !o.isPerson):
+		return users.folded, nil
+	case o.isPerson && len(besidePerson) > 0:
+		return "", fmt.Errorf("line %d has a list of people, in an object that could be a person too: "+
+			"read the list with %s, or put [ and ] around the file to read the object", besidePerson[0].line, listFlags(besidePerson))
+	case o.isPerson:
+		return "", nil
+	case len(atTop) == 1:
+		return atTop[0].folded, nil
+	case o.advice() != "":
+		return "", fmt.Errorf("the document does not show which list has the people: name it with %s", o.advice())
+	}
+	return "", nil
+}
+
+// advice returns the flags for the lists that most likely have people, or "".
+func (o *outline) advice() string {
+	lists := o.filter(func(l *jsonList) bool { return l.hasPeople })
+	if len(lists) == 0 {
+		lists = o.filter(func(l *jsonList) bool { return l.hasObjects })
+	}
+	return listFlags(lists)
+}
+
+func listFlags(lists []*jsonList) string {
+	var flags []string
+	for _, l := range lists {
+		flags = append(flags, "--list "+l.shown)
+	}
+	return strings.Join(slices.Compact(flags), " or ")
+}
+
+func (o *outline) noSuchList(line int) error {
+	if advice := o.advice(); advice != "" {
+		return fmt.Errorf("line %d: the document has no such list: try %s", line, advice)
+	}
+	return fmt.Errorf("line %d: the document has no such list: check the name, or leave out --list", line)
+}
+
+// checkOnlyList refuses a second list of people, unless the user has named the list.
+func (w *jsonWalker) checkOnlyList() error {
+	others := w.filter(func(l *jsonList) bool { return l.hasPeople && l.folded != w.list })
+	if len(others) == 0 || w.cfg.List != "" {
+		return nil
+	}
+	lists := w.filter(func(l *jsonList) bool { return l.hasPeople || (l.isResult && l.hasObjects) })
+	return fmt.Errorf("line %d has another list that may hold people: import each list in a run of its own, with %s",
+		others[0].line, listFlags(lists))
+}
+
+// checkComplete refuses, at its end, a file of which the list is only a part of the people.
+func (w *jsonWalker) checkComplete() error {
+	list := w.find(w.list)
+	if list == nil {
+		return w.noSuchList(w.line)
+	}
+	if err := w.checkOnlyList(); err != nil {
+		return err
+	}
+	sign := w.paging.sign(list.records)
+	switch {
+	case sign == "":
+	case w.cfg.List == "":
+		return fmt.Errorf("%s, so the file is only one page of an export: add --list %s to import this page, "+
+			"or all pages if you join them in one file", sign, list.shown)
+	default:
+		w.cfg.Note("warning: " + sign + ": import the other pages too")
+	}
+	return nil
 }

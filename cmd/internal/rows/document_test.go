@@ -1,44 +1,104 @@
 package rows
 
 import (
+	"io"
+	"regexp"
 	"strings"
 	"testing"
 )
 
-func TestADocumentThatIsReadInPartCausesAWarning(t *testing.T) {
-	const (
-		users = `"users":[{"display_name":"Ada"}]`
-		ada   = "1 : 0=Ada"
-	)
-	larger := func(name string) []string {
-		return []string{`warning: line 1 counts 250 people in "` + name + `", but the list has 1: if the file is one page`}
-	}
+const (
+	adaList = `[{"no":1,"display_name":"Ada"}]`
+	users   = `"users":` + adaList
+	ada     = "1: 0=Ada"
+	myAdmin = `[{"type":"header","version":"5.2.1"},{"type":"database","name":"shop"},{"type":"table","name":"clients","data":` + adaList + `}`
+)
+
+func TestAPartOfAnExportIsRefusedWithAFlagThatWorks(t *testing.T) {
 	long := strings.Repeat(`{"id":1},`, MaxRecord/8)
-	for _, r := range []reading{
-		{"Keycloak", `{` + users + `,"federatedUsers":[{"id":1}]}`, ada, []string{"with --list federatedUsers"}},
-		{"long list", `{"oldUsers":[` + long + `{}],` + users + `}`, ada, []string{"with --list oldUsers"}},
-		{"any name", `{` + users + `,"Lovelace":[{"email":"a@x"}]}`, ada, []string{"with --list NAME"}},
-		{"no people", `{` + users + `,"roles":[{"id":1}],"oldUsers":[],"smtp":{"email":"a@x"},"count":1}`, ada, nil},
-		{"Zendesk", `{` + users + `,"count":250}`, ada, larger("count")},
-		{"with a point", `{` + users + `,"count":250.0}`, ada, larger("count")},
-		{"SCIM", `{"totalResults":250,"Resources":[{"display_name":"Ada"}]}`, ada, larger("totalResults")},
-		{"nested count", `{` + users + `,"meta":{"page":{},"total_count":"250"}}`, ada, larger("meta")},
-		{"a total", `{` + users + `,"total":250}`, ada, larger("total")},
-		{"a page's count", `{` + users + `,"total":250,"count":1,"offset":0}`, ada, larger("total")},
-		{"money", `{"total":1999,"currency":"EUR",` + users + `}`, ada, nil},
-		{"a matching count", `{"total":1999,` + users + `,"count":1}`, ada, nil},
-		{"groups", `{` + users + `,"groups":[{"name":"Sales","email":"s@x"}]}`, ada, nil},
-		{"plans", `{` + users + `,"accounts":[{"id":1,"plan":"pro"}]}`, ada, nil},
-		{"accounts", `{` + users + `,"accounts":[{"last_name":"Vale"}]}`, ada, []string{"with --list accounts"}},
-		{"staff", `{` + users + `,"staff":[{"email":"a@x"}]}`, ada, []string{"with --list staff"}},
-		{"other count", `{` + users + `,"logins":{"count":250},"limit":250}`, ada, nil},
+	for _, test := range []struct{ name, file, want string }{
+		{"Keycloak", `{` + users + `,"federatedUsers":[{"id":1}]}`, "--list users or --list federatedUsers"},
+		{"long list", `{` + users + `,"oldUsers":[{"a":[1]},` + long + `{}]}`, "--list oldUsers"},
+		{"any name", `{` + users + `,"Lovelace":[{"email":"a@x"}]}`, "--list NAME"},
+		{"accounts", `{` + users + `,"accounts":[{"last_name":"Vale"}]}`, "--list accounts"},
+		{"nested", `{"data":{` + users + `}}`, "--list data.users"},
+		{"nested beside another", `{"errors":[{"no":2,"display_name":"E"}],"data":{` + users + `}}`, "--list data.users"},
+		{"in a person", `{"no":2,"display_name":"Team","members":` + adaList + `}`, "--list members"},
+		{"joined pages", `{` + users + `}` + "\n" + `{"users":[]}`, "--list users"},
+		{"two tables", myAdmin + `,{"type":"table","name":"orders","data":[{"no":2}]}]`, "--list clients or --list orders"},
+		{"Zendesk", `{` + users + `,"count":250}`, `line 1 counts 250 people in "count", but the list has 1, so the file is only one page`},
+		{"with a point", `{` + users + `,"count":250.0}`, "250 people"},
+		{"SCIM", `{"totalResults":250,"Resources":` + adaList + `}`, "250 people"},
+		{"nested count", `{` + users + `,"meta":{"page":{},"total_count":"250"}}`, "250 people"},
+		{"a total", `{` + users + `,"total":250}`, "250 people"},
+		{"a page's count", `{` + users + `,"total":250,"count":1,"offset":0}`, "250 people"},
+		{"Zitadel", `{"details":{"totalResult":"250"},"result":` + adaList + `}`, "250 people"},
+		{"pages", `{` + users + `,"total_pages":2}`, "2 pages"},
+		{"Entra", `{"@odata.nextLink":"Lovelace","value":` + adaList + `}`, "announces more"},
+		{"Stripe", `{"data":` + adaList + `,"has_more":true}`, "announces more"},
+		{"Cognito", `{"Users":` + adaList + `,"PaginationToken":"Lovelace"}`, "announces more"},
+		{"HubSpot", `{"results":` + adaList + `,"paging":{"next":{"after":"1"}}}`, "announces more"},
 	} {
-		r.check(t, config())
+		cfg := config()
+		cfg.IgnoreUnknown = true
+		got := content(t, test.file, cfg)
+		flag := regexp.MustCompile(`--list ([\w.]+)`).FindStringSubmatch(got)
+		if !strings.Contains(got, test.want) || strings.Contains(got, secret) || flag == nil {
+			t.Errorf("%s: got %q, want %q", test.name, got, test.want)
+			continue
+		}
+		cfg.List = flag[1]
+		if got := content(t, test.file, cfg); got != ada {
+			t.Errorf("%s with %s: got %q", test.name, flag[0], got)
+		}
 	}
+}
+
+func TestAWholeExportIsReadWithoutAFlag(t *testing.T) {
+	for _, file := range []string{
+		`{` + users + `,"roles":[{"id":1,"claim":"email"}],"oldUsers":[],"smtp":{"email":"a@x"},"count":1}`,
+		`{"total":1999,"currency":"EUR",` + users + `}`,
+		`{"total":1999,` + users + `,"count":1}`,
+		`{"groups":[{"email":"s@x","ids":[` + strings.Repeat("1234567,", MaxRecord/4) + `1]}],` + users + `}`,
+		`{` + users + `,"accounts":[{"id":1,"plan":"pro"}]}`,
+		`{` + users + `,"logins":{"count":250},"limit":250}`,
+		`{` + users + `,"next":null,"nextPageToken":"","nextSyncToken":"a","total_pages":1}`,
+		`{` + users + `,"meta":{"has_more":false},"links":{"next":"a"}}`,
+		myAdmin + `]`,
+	} {
+		if got := content(t, file, config()); got != ada {
+			t.Errorf("%.200s: got %q", file, got)
+		}
+	}
+}
+
+func TestNobodyIsReadFromAnotherListIfThatOfThePeopleIsEmpty(t *testing.T) {
+	file, err := Open(strings.NewReader(`{"users":[],"groups":[{"display_name":"Sales"}]}`), config())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := file.Preview(func(*Row) bool { t.Error("got a row"); return true }); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestANamedListOfOnePageCausesAWarning(t *testing.T) {
 	cfg := config()
 	cfg.List = "data.users"
-	const page = `{"data":{"total":2,` + users + "}}\n"
-	reading{"all pages", page + page, ada + "; 2 : 0=Ada", nil}.check(t, cfg)
-	reading{"one page", page, ada, []string{"counts 2 people"}}.check(t, cfg)
-	reading{"path", `{"data":{"members":[{}],` + users + `}}`, ada, []string{"--list data.members"}}.check(t, cfg)
+	const page = `{"data":{"total":2,"users":[{"display_name":"Ada"}]}}` + "\n"
+	reading{"all pages", page + page, "1 : 0=Ada; 2 : 0=Ada", nil}.check(t, cfg)
+	reading{"pages in a list", "[" + page + "," + page + "]", "1 : 0=Ada; 2 : 0=Ada", nil}.check(t, cfg)
+	reading{"one page", page, "1 : 0=Ada", []string{"counts 2 people"}}.check(t, cfg)
+}
+
+func TestAPartOfAnExportFailsAtTheEndOfALongPipe(t *testing.T) {
+	record := `{"email":"` + strings.Repeat("x", 99_999) + `"},`
+	text := `{"users":[` + strings.Repeat(record, PipePreview/len(record)+2) + `{}],"has_more":true}`
+	src, err := openAs(0, io.MultiReader(strings.NewReader(text)), config())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := each(src, func(*Row) bool { return true }); err == nil || !strings.Contains(err.Error(), "only one page") {
+		t.Errorf("got %v", err)
+	}
 }

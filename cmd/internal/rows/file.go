@@ -35,10 +35,11 @@ type Config struct {
 	IgnoreUnknown bool
 	// Null lists the texts that mean no value, besides \N.
 	Null []string
+	// Encoding is that of a text without a byte order mark. The default is UTF-8.
+	Encoding charset.Encoding
 
 	// Open detects these if they are not set.
 	Format    Format
-	Encoding  charset.Encoding
 	Comma     byte
 	Backslash Backslash
 	Sheet     string // of a workbook
@@ -64,6 +65,7 @@ type File struct {
 	lines    int
 	zip      bool // it is compressed with gzip
 	workbook bool
+	isList   bool // for a command that has no flags for the format
 	slashes  backslashStats
 	open     func(raw io.Reader) (Reader, error) // reads the file's bytes as rows
 }
@@ -108,7 +110,7 @@ func (f *File) explain(refusal error) error {
 	return refusal
 }
 
-// newFile detects the compression of a file, whether it is a workbook, and the encoding of a text.
+// newFile detects the compression of a file, and whether it is a workbook.
 func newFile(src io.Reader, cfg Config) (*File, error) {
 	if cfg.Note == nil {
 		cfg.Note = func(string) {}
@@ -129,34 +131,11 @@ func newFile(src io.Reader, cfg Config) (*File, error) {
 		err = errors.New("the file is an .xls workbook or has a password: save it as .xlsx without a password")
 	case begins("\x28\xb5\x2f\xfd"), begins("\xfd7zXZ"), begins("BZh9"), begins("7z\xbc\xaf"):
 		err = errors.New("the file is compressed, but not with gzip: unpack it first")
-	default:
-		err = f.examineText()
 	}
 	if err != nil {
 		return nil, err
 	}
 	return f, nil
-}
-
-func (f *File) examineText() error {
-	var guess charset.Guess
-	empty := true
-	err := eachPiece(f.text(f.in.preview()), func(lines []byte) {
-		f.lines += bytes.Count(lines, []byte("\n"))
-		guess.Add(lines)
-		f.slashes.add(lines)
-		empty = empty && len(bytes.TrimSpace(lines)) == 0
-	})
-	switch {
-	case err != nil:
-		return err
-	case empty:
-		return ErrEmpty
-	case f.cfg.Encoding == nil && guess.Encoding() != nil:
-		f.cfg.Encoding = guess.Encoding()
-		f.cfg.Note("The file is not UTF-8 and is read as Windows-1252. --encoding names another encoding.")
-	}
-	return nil
 }
 
 // Rows returns the rows from the beginning. A long pipe allows that only once.
@@ -205,8 +184,4 @@ func (f *File) unpacked(raw io.Reader) io.Reader {
 		return failing{fmt.Errorf("unpack the file: %w", err)}
 	}
 	return r
-}
-
-func (f *File) text(raw io.Reader) io.Reader {
-	return charset.NewReader(f.unpacked(raw), f.cfg.Encoding)
 }

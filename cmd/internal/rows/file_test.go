@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"cloakroom/internal/charset"
 )
 
 // content returns the rows of a file without their lines, or why it is refused.
@@ -37,7 +39,7 @@ func zipped(text string) string {
 func TestManyFileFormatsYieldTheSameRow(t *testing.T) {
 	const object = `{"no":"07","displayName":"Jörg"}`
 	for _, file := range []string{
-		"No;Display Name\r\n07;J\xf6rg\r\n;\r\n", "NO\tDISPLAY-NAME\r07\tJörg\r", "sep=:\nno:display_name\n07:Jörg",
+		"No;Display Name\r\n07;Jörg\r\n;\r\n", "NO\tDISPLAY-NAME\r07\tJörg\r", "sep=:\nno:display_name\n07:Jörg",
 		"Staff \"all\"\nas of,2020\n\nno,display_name,\n  \n 07 , \"Jörg\" ,\nno,display_name,\n", "no,display_name\n=\"07\",\u00a0Jörg\n",
 		"'no,'display_name,'email\n'07,'Jörg,'\n", "no|display_name|email|address\n07|Jörg|\\N|null\n", zipped("no,display_name\n07,Jörg"),
 		object, zipped(object), "[\n" + object + "\n]", "{\n" + object[1:], `{"no":1,"roles":[{"a":"]\""}],"users":[` + object + `],"z":1}`, `{"value":[` + object + `]}`,
@@ -52,30 +54,33 @@ func TestManyFileFormatsYieldTheSameRow(t *testing.T) {
 func TestAmbiguousInputIsReadCorrectlyOrRefusedWithAHint(t *testing.T) {
 	const top, tabs = "no,display_name,email\n", "no\tdisplay_name\temail\n"
 	for file, want := range map[string]string{
-		top + "1,'t Hart,":                        "0='t Hart",
-		top + "1,'Aziz,\n2,Bo,":                   "0='Aziz",
-		top + "1,''t Hart,'a@x":                   "0='t Hart 1=a@x",
-		top + `1,"A \"B\", C\\",\N`:               `0=A "B", C\`,
-		top + `1,CORP\tom,`:                       `0=CORP\tom`,
-		top + `1,CORP\tom,\N`:                     "--backslash",
-		tabs + "1\t\"A\"\\n\\\\B\t\\N":            "0=\"A\"\n\\B",
-		tabs + "1\tA \"B\"\t":                     `0=A "B"`,
-		top + "1,NULL,":                           "--null",
-		top + "1,Null,":                           "0=Null",
-		top + "1,1.2E+11,":                        "rounded",
-		top + "1,\xc8\xe2\xe0\xed,":               "--encoding",
-		top + "1,Jörg,\n2,J\xf6rg,":               "0=Jörg;line 3",
-		"1,Ada,a@x\n" + top:                       "move the header",
-		"no,email,\n1,a@x,b@x":                    "no name",
-		"no,Email,E-Mail\n":                       "twice",
-		zipped(top + "1,Ada,")[:40]:               "cannot be read to its end",
-		"// all\n[\n{\"no\":1}]":                  "looks like JSON",
-		tabs + "1\t" + `"A \"B\" C"` + "\t":       `0=A "B" C`,
-		"PK\x03\x04":                              "not an intact",
-		`{"no":1,"email":["a@x","b@x"]}`:          "emails.0",
-		`{"no":1,"Email":"a@x","EMAIL":"b@x"}`:    "two members",
-		`{"number":1}`:                            "no object has the member no",
-		`[{"no":1,"email":x},{"no":2,"email":3}]`: "UTF-8); 2: 1=3",
+		top + "1,'t Hart,":                     "0='t Hart",
+		top + "1,'Aziz,\n2,Bo,":                "0='Aziz",
+		top + "1,''t Hart,'a@x":                "0='t Hart 1=a@x",
+		top + `1,"A \"B\", C\\",\N`:            `0=A "B", C\`,
+		top + `1,CORP\tom,`:                    `0=CORP\tom`,
+		top + `1,CORP\tom,\N`:                  "--backslash",
+		tabs + "1\t\"A\"\\n\\\\B\t\\N":         "0=\"A\"\n\\B",
+		tabs + "1\tA \"B\"\t":                  `0=A "B"`,
+		top + "1,NULL,":                        "--null",
+		top + "1,Null,":                        "0=Null",
+		top + "1,1.2E+11,":                     "rounded",
+		top + "1,\xc8\xe2\xe0\xed,":            "--encoding",
+		top + "1,Jörg,\n2,J\xf6rg,":            "line 3 is not UTF-8",
+		"1,Ada,a@x\n" + top:                    "move the header",
+		"no,email,\n1,a@x,b@x":                 "no name",
+		"no,Email,E-Mail\n":                    "twice",
+		zipped(top + "1,Ada,")[:40]:            "cannot be read to its end",
+		"// all\n[\n{\"no\":1}]":               "looks like JSON",
+		tabs + "1\t" + `"A \"B\" C"` + "\t":    `0=A "B" C`,
+		"PK\x03\x04":                           "not an intact",
+		`{"no":1,"email":["a@x","b@x"]}`:       "emails.0",
+		`{"no":1,"Email":"a@x","EMAIL":"b@x"}`: "two members",
+		`{"number":1}`:                         "no object has the member no",
+		`[{"no":1,"no":1},{"no":2,"email":3}]`: "UTF-8); 2: 1=3",
+		"[{\"no\":1},\n{\"no\":Lovelace}]":     "line 2: the JSON is broken",
+		`[{"no":1},{"no":2}`:                   "cut off",
+		`{"users":[{"no":1},{"no":2}`:          "cut off",
 	} {
 		if got := content(t, file, config()); !strings.Contains(got, want) {
 			t.Errorf("%q: got %q, want %q", file, got, want)
@@ -101,14 +106,31 @@ func TestColumnMappingsBuildFieldsFromCSVAndNestedJSON(t *testing.T) {
 	}
 }
 
-func TestAJSONArrayIsReadPastAnOverlongRecordAndFailsIfUnclosed(t *testing.T) {
-	file, err := Open(strings.NewReader(`[{"email":"`+strings.Repeat("x", 2*MaxRecord)+`"},{"email":"a@x"},{"email":"b@x"}`), config())
-	if err != nil {
-		t.Fatal(err)
+func TestTextIsUTF8OrWhatItsMarkOrTheUserSays(t *testing.T) {
+	const central, wide = "no,display_name\n1,Ada\n2,Kova\xe8i\xe6\n", "n\x00o\x00,\x00e\x00m\x00a\x00i\x00l\x00\n\x001\x00,\x00\xe9\x00"
+	for _, test := range []struct{ file, encoding, want string }{
+		{central, "", "line 3 is not UTF-8"},
+		{central, "", "add --encoding windows-1252, or convert it:\n  iconv -f windows-1252 -t utf-8 < FILE"},
+		{zipped(central), "", "gunzip < FILE | iconv"},
+		{central, "windows-1250", "2: 0=Kovačić"},
+		{charset.Mark + central, "windows-1250", "byte order mark says so: correct that line"},
+		{"[{\"no\":1},\n{\"no\":\"\xe9\"}]", "", "line 2 is not UTF-8"},
+		{"{\"no\":1}\n{\"no\":\"\xe9\"}", "", "line 2 is not UTF-8"},
+		{wide, "", "add --encoding utf-16le"},
+		{"\x00" + wide, "", "add --encoding utf-16be"},
+		{wide, "utf-16le", "1: 1=é"},
+		{"\xff\xfe" + wide, "", "1: 1=é"},
+		{"\xff\xfe\x00\x00n\x00\x00\x00", "", "iconv -f utf-32"},
+	} {
+		cfg := config()
+		cfg.Encoding = charset.Named(test.encoding)
+		if got := content(t, test.file, cfg); !strings.Contains(got, test.want) {
+			t.Errorf("%q: got %q, want %q", test.file, got, test.want)
+		}
 	}
-	cells := 0
-	if err := file.Preview(func(row *Row) bool { cells += len(row.Cells); return true }); err == nil || cells != 2 {
-		t.Errorf("got %d cells, %v", cells, err)
+	_, err := listed("city,id\nK\xf6ln,<id>\n")
+	if !errors.Is(err, ErrEncoding) || !strings.Contains(err.Error(), "iconv") || strings.Contains(err.Error(), "--encoding") {
+		t.Errorf("a list: got %v, want iconv and no flag", err)
 	}
 }
 

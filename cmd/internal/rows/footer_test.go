@@ -189,8 +189,8 @@ func TestBrokenRowsAtTheEndAreStillRejected(t *testing.T) {
 		{"a notice without an empty row", "Confidential\n", "Ada; line 3" + shortLine, nil},
 		{"a key", "\nK-17\n", "Ada; line 4" + shortLine, nil},
 		{"above a person", "\nLovelace\nEve,,1\n", "Ada; line 4" + shortLine + "; 5 : 0=Eve", nil},
-		{"stray quotes", "\n\"Copyright\nEve,,1\nBo\"\n", "Ada; line 4" + shortLine + "; 5 : 0=Eve; " +
-			"line 6, column display_name: a quote appears inside a cell that is not quoted", nil},
+		{"stray quotes", "\n\"Copyright\nEve,,1\nBo\"\n", "Ada; line 4" + shortLine +
+			", and its quotes join the lines up to 6: correct the quotes", nil},
 	})
 }
 

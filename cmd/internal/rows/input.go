@@ -3,8 +3,8 @@ package rows
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
+	"os"
 	"sync/atomic"
 )
 
@@ -18,6 +18,7 @@ var errPreviewEnd = errors.New("the rest of the pipe cannot be read twice: name 
 type input struct {
 	start *io.SectionReader // the part that can be read repeatedly
 	rest  io.Reader         // the remainder of a long pipe, or nil
+	name  string            // of a file, or ""
 	total int64             // size, or 0 if it is not known
 	read  atomic.Int64
 }
@@ -29,7 +30,11 @@ func newInput(src io.Reader) (*input, error) {
 	}); ok {
 		from, _ := file.Seek(0, io.SeekCurrent)
 		if end, err := file.Seek(0, io.SeekEnd); err == nil && end > from {
-			return &input{start: io.NewSectionReader(file, from, end-from), total: end - from}, nil
+			in := &input{start: io.NewSectionReader(file, from, end-from), total: end - from}
+			if named, ok := src.(*os.File); ok && named != os.Stdin {
+				in.name = named.Name()
+			}
+			return in, nil
 		}
 	}
 	kept, err := io.ReadAll(io.LimitReader(src, PipePreview))
@@ -86,24 +91,4 @@ func unlessEnd(err error) error {
 func head(src io.Reader, n int64) []byte {
 	text, _ := io.ReadAll(io.LimitReader(src, n))
 	return text
-}
-
-// eachPiece cuts a text into large pieces, at line ends where it has them.
-func eachPiece(src io.Reader, visit func(lines []byte)) error {
-	b := newBuffer(src)
-	for b.fill() {
-		n := bytes.LastIndexByte(b.data, '\n') + 1
-		if n == 0 && len(b.data) > window/4 {
-			n = len(b.data)
-		}
-		visit(b.data[:n])
-		b.consume(n)
-	}
-	if b.err == io.EOF {
-		visit(b.data)
-	}
-	if err := unlessEnd(b.err); err != nil {
-		return fmt.Errorf("the file cannot be read to its end: %w", err)
-	}
-	return nil
 }

@@ -1,88 +1,108 @@
 package rows
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
-	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
-func (f *File) jsonSplitter(raw io.Reader) *jsonSplitter {
-	return &jsonSplitter{buf: newBuffer(f.text(raw)), line: 1, note: f.cfg.Note}
-}
+var (
+	phpMyAdminStart = regexp.MustCompile(`^\s*\[\s*\{\s*"type"\s*:\s*"header"\s*,\s*"version"`)
+	arrayStart      = regexp.MustCompile(`^\s*\[\s*[{\]]`)
+	objectStart     = regexp.MustCompile(`^\s*\{`)
+	indentedStart   = regexp.MustCompile(`^\s*\{\s*\n`)
+)
 
-// examineJSON finds out where the people are in a JSON file.
+// examineJSON finds out where the people are in a JSON file. It reads all of it, so that a broken file,
+// or a part of an export, is refused before any row is stored.
 func (f *File) examineJSON() error {
-	var path []string
-	if f.cfg.List != "" {
-		path = strings.Split(Fold(f.cfg.List), ".")
-	} else if name := f.findList(); name != "" {
-		path = []string{name}
-	}
-	lines := path == nil && f.hasLines()
-	open := func(raw io.Reader) *objects {
-		c := f.jsonSplitter(raw)
-		c.path = path
-		if lines {
-			return newObjects(&f.cfg, c.nextLine)
-		}
-		return newObjects(&f.cfg, c.nextValue)
-	}
-	f.open = func(raw io.Reader) (Reader, error) { return open(raw), nil }
-	return f.checkMembers(open(f.in.preview()))
-}
-
-// hasLines reports whether the file has one record on each line.
-func (f *File) hasLines() bool {
-	c := f.jsonSplitter(f.in.preview())
-	if c.peek() == '[' {
-		c.consume(1)
-		return c.peek() != '{' && c.peek() != ']'
-	}
-	first, _ := c.value()
-	return !bytes.Contains(first, []byte("\n")) || !jsontext.Value(first).IsValid()
-}
-
-// findList returns the folded name of the member that lists the people, if the file is one document.
-// That member is "users", or else the only list of objects in a document that is not itself a person.
-func (f *File) findList() string {
-	c := f.jsonSplitter(f.in.preview())
-	if c.peek() != '{' {
-		return ""
-	}
-	c.consume(1)
-	var lists []string
-	wanted, person := newObjects(&f.cfg, nil), false
-	for c.peek() == '"' {
-		name, _ := c.name()
-		if name == "fields" && c.peek() == '{' {
-			return ""
-		}
-		person = person || wanted.useOf([]byte(name)).any()
-		if c.firstObject() != nil {
-			lists = append(lists, Fold(name))
-		}
-		if _, err := c.value(); err != nil {
-			break
-		}
-	}
-	if c.peek() == '}' {
-		c.consume(1)
-		if c.peek() != 0 {
-			return ""
-		}
-	}
+	top := head(f.text(f.in.preview()), 4<<10)
+	l := layout{list: Fold(f.cfg.List), tables: phpMyAdminStart.Match(top)}
 	switch {
-	case slices.Contains(lists, "users"):
-		return "users"
-	case len(lists) == 1 && !person:
-		return lists[0]
+	case l.list != "":
+	case l.tables, objectStart.Match(top):
+		return f.examineDocument(l, indentedStart.Match(top))
+	case arrayStart.Match(top):
+		l.flat = true
+	default:
+		return f.useLines("")
 	}
-	return ""
+	return f.examineLayout(l, "")
+}
+
+// examineDocument reads the first object, which either holds the list or is the first person.
+func (f *File) examineDocument(l layout, indented bool) error {
+	w := f.walkJSON(f.in.preview(), l)
+	_, err := w.step()
+	firstLine := w.line
+	for err == nil && w.decoder.StackDepth() > 0 {
+		_, err = w.step()
+	}
+	list, unclear := w.choose()
+	isAlone := l.tables || err != nil || w.decoder.PeekKind() == 0
+	switch {
+	case unlessEnd(err) != nil && (list != "" || indented || l.tables):
+		return err
+	case unlessEnd(err) != nil:
+		return f.useLines("") // a broken first line is only a bad row
+	case isAlone && unclear != nil:
+		return unclear
+	case isAlone && list != "":
+		w.list = list
+		if err := w.checkOnlyList(); err != nil {
+			return err
+		}
+		return f.useWalk(w, "")
+	case l.tables:
+		return errors.New("the export of phpMyAdmin has no table with rows")
+	}
+	advice := ""
+	if list != "" || unclear != nil {
+		advice = w.advice()
+	}
+	if w.line == firstLine {
+		return f.useLines(advice)
+	}
+	return f.examineLayout(layout{flat: true}, advice)
+}
+
+func (f *File) examineLayout(l layout, advice string) error {
+	return f.useWalk(f.walkJSON(f.in.preview(), l), advice)
+}
+
+// useWalk finishes a first walk through the file, and makes the records of its layout the rows.
+func (f *File) useWalk(first *jsonWalker, advice string) error {
+	var err error
+	for err == nil {
+		_, f.lines, err = first.next()
+	}
+	if err := unlessEnd(err); err != nil {
+		return err
+	}
+	l := first.layout
+	return f.useObjects(func(raw io.Reader) *objects { return newObjects(&f.cfg, f.walkJSON(raw, l).next) }, advice)
+}
+
+// useLines makes each line of the file a row.
+func (f *File) useLines(advice string) error {
+	if err := f.examineLines(); err != nil {
+		return err
+	}
+	return f.useObjects(func(raw io.Reader) *objects {
+		return newObjects(&f.cfg, newLineReader(f.text(raw), MaxRecord).nextFilled)
+	}, advice)
+}
+
+// useObjects makes objects the rows of the file. advice has the flags for lists inside those objects, or is "".
+func (f *File) useObjects(open func(raw io.Reader) *objects, advice string) error {
+	f.open = func(raw io.Reader) (Reader, error) { return open(raw), nil }
+	err := f.checkMembers(open(f.in.preview()))
+	if err != nil && advice != "" {
+		return fmt.Errorf("%w\nif each object is a page with a list of people, add %s", err, advice)
+	}
+	return err
 }
 
 // checkMembers reads until it has seen every member that the user has named. A misspelt name would
@@ -102,7 +122,7 @@ func (f *File) checkMembers(r *objects) error {
 	for _, s := range missing {
 		if flat && f.in.rest == nil {
 			faults = append(faults, fmt.Errorf("no object has the member %s: write a nested one as profile.email, "+
-				"a named attribute as Attributes.email, and name the list of people with --list", s.describe()))
+				"and a named attribute as Attributes.email", s.describe()))
 		} else {
 			f.cfg.Note("No object was found with the member " + s.describe() + ".")
 		}

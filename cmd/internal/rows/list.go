@@ -32,6 +32,7 @@ func OpenList(src io.Reader) (*List, error) {
 	if err != nil {
 		return nil, err
 	}
+	f.isList = true
 	h, open, err := f.findIDTable()
 	switch {
 	case err != nil:
@@ -47,9 +48,6 @@ func OpenList(src io.Reader) (*List, error) {
 	}
 	if h.titled {
 		l.warnings = append(l.warnings, fmt.Sprintf("line %d is the header, and the lines above it are left out", h.line))
-	}
-	if f.cfg.Encoding != nil {
-		l.warnings = append(l.warnings, "the list is not UTF-8, and is read as Windows-1252")
 	}
 	if f.cfg.Backslash == BackslashEscape {
 		l.warnings = append(l.warnings, "backslashes are read as the escapes of MySQL or PostgreSQL")
@@ -114,7 +112,7 @@ func findIDHeader(src records) header {
 			if !h.titled {
 				best.broken = h.broken
 			}
-			if text, ok := src.(*CSV); !ok || idStart.Match(text.broken) {
+			if text, ok := src.(*CSV); !ok || text.err != nil || idStart.Match(text.feed.latest) {
 				break
 			}
 			skipped = true

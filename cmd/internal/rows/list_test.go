@@ -38,7 +38,7 @@ func TestAnIDListIsReadInTheSameFormatsAsAnImportFile(t *testing.T) {
 		"Invoices \"March\"\nID,4711\n,\nid,pseudonym\n1,<id>\n",
 		"\tid\n0\t<id>\n",
 		"kind,id\npseudonym,<id>\n",
-		"city,id\nK\xf6ln, \"<id>\"\n",
+		"city,id\nKöln, \"<id>\"\n",
 		"user_id\n<id>", "sep=;\n<id>", zipped(listedID),
 		"{<id>}", "URN:UUID:<id>", `="<id>"`, "'<id>", digits, "0x" + digits, `\x` + digits,
 	} {

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -87,9 +86,6 @@ func (r *objects) Next(row *Row) error {
 	r.line = line
 	if err != nil {
 		return err
-	}
-	if !utf8.Valid(text) {
-		return &Fault{Line: line, Reason: reasonNotUTF8}
 	}
 	if text[0] != '{' || !jsontext.Value(text).IsValid() {
 		return &Fault{Line: line, Reason: reasonSyntax}

@@ -79,17 +79,14 @@ func TestCSVRowsMapToFieldsAndBadRowsAreReportedByLine(t *testing.T) {
 		{"key", "no,display_name\n7,Ada\n,Lovelace\n", keyed, []string{"2 7: 0=Ada", "line 3, column no: the cell is empty, and it must name the row"}},
 		{"renamed column", "display_name,E-Mail\nAda,a@x\n", renamed, []string{"2 : 0=Ada 1=a@x"}},
 		{"semicolons", "display_name;email\nAda;a@x\n", semicolon, []string{"2 : 0=Ada 1=a@x"}},
-		{"unknown column left out", "x,display_name\n\xff,Ada\n", loose, []string{"2 : 0=Ada"}},
+		{"unknown column left out", "x,display_name\n1,Ada\n", loose, []string{"2 : 0=Ada"}},
 		{"empty cell", "display_name,email\n,a@x\n,\n", config(), []string{"2 : 1=a@x"}},
 		{"ragged", "display_name,email\nLovelace\nAda,a@x,Lovelace\nAda,a@x\n", config(),
 			[]string{"line 2: 1 cell where the header has 2", "line 3: 3 cells where the header has 2", "4 : 0=Ada 1=a@x"}},
 		{"ragged across lines", "display_name,email\n\"Lovelace\nAda,a@x\nEve,e@x\"\nBob,b@x\n", config(),
-			[]string{"line 2: 1 cell where the header has 2", "3 : 0=Ada 1=a@x",
-				"line 4, column email: a quote appears inside a cell that is not quoted", "5 : 0=Bob 1=b@x"}},
+			[]string{"line 2: 1 cell where the header has 2, and its quotes join the lines up to 4: correct the quotes", "5 : 0=Bob 1=b@x"}},
 		{"broken quote", "display_name,email\n\"Ada\" Lovelace,a@x\nAda,a@x\n", config(),
 			[]string{"line 2, column display_name: text follows the closing quote", "3 : 0=Ada 1=a@x"}},
-		{"not UTF-8", "display_name,email\nLovelace\x81,a@x\nAda,a@x\n", config(),
-			[]string{"line 2, column display_name: " + reasonNotUTF8, "3 : 0=Ada 1=a@x"}},
 		{"json", "display_name,address\nAda,\"{\"\"city\"\":\"\"London\"\"}\"\nAda,Lovelace\n", config(),
 			[]string{`2 : 0=Ada 2={"city":"London"}`, "line 3, column address: " + reasonNotJSON}},
 		{"header only", "display_name,email\n", config(), nil},
@@ -157,7 +154,6 @@ func TestNDJSONRowsMapToFieldsAndBadRowsAreReportedByLine(t *testing.T) {
 			[]string{"line 1: " + reasonSyntax, `2 : 1=a@x`, "line 3: " + reasonSyntax, "line 4: " + reasonSyntax}},
 		{"two objects", `{"fields":{"email":"a@x"}} {"fields":{"email":"a@x"}}`, config(), []string{"line 1: " + reasonSyntax}},
 		{"twice", `{"fields":{"email":"a@x","email":"Lovelace"}}`, config(), []string{"line 1: " + reasonSyntax}},
-		{"not UTF-8", "{\"fields\":{\"email\":\"Lovelace\xff\"}}", config(), []string{"line 1: " + reasonNotUTF8}},
 		{"unknown member", `{"Lovelace":1,"fields":{"email":"a@x"}}`, config(), []string{"line 1: " + reasonMember}},
 		{"unknown field", `{"fields":{"Lovelace":1}}`, config(), []string{"line 1, column fields: a member is no field of the schema: leave such members out with --ignore-unknown"}},
 		{"unknown left out", `{"x":{},"fields":{"y":1,"email":"a@x"}}`, loose, []string{`1 : 1=a@x`}},
@@ -175,14 +171,6 @@ func TestNDJSONRowsMapToFieldsAndBadRowsAreReportedByLine(t *testing.T) {
 	}
 	if _, err := openAs(JSON, strings.NewReader(""), config()); err != ErrEmpty {
 		t.Errorf("empty file: %v", err)
-	}
-	long := strings.Repeat("x", MaxRecord+1) + "\n" + `{"fields":{"email":"a@x"}}`
-	src, err := openAs(JSON, strings.NewReader(long), config())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, want := take(t, src), []string{"line 1: " + reasonTooLong, `2 : 1=a@x`}; !reflect.DeepEqual(got, want) {
-		t.Errorf("long line: got %q", got)
 	}
 }
 

@@ -35,6 +35,9 @@ func (f *File) examineDelimited() error {
 
 // findDelimited finds the separator, the header and the meaning of backslashes.
 func (f *File) findDelimited(findHeader func(records) header) (header, opener, error) {
+	if err := f.examineLines(); err != nil {
+		return header{}, nil, err
+	}
 	top := head(f.text(f.in.preview()), MaxRecord+2)
 	commas := []byte(separators)
 	if m := sepLine.FindSubmatch(top); f.cfg.Comma != 0 {
@@ -44,7 +47,7 @@ func (f *File) findDelimited(findHeader func(records) header) (header, opener, e
 	}
 	var best header
 	for i, comma := range commas {
-		h := findHeader(&CSV{buf: newBuffer(bytes.NewReader(top)), comma: comma, line: 1, lenient: true})
+		h := findHeader(newCSV(bytes.NewReader(top), comma, MaxRecord, &dialect{comma: comma}))
 		// A tab before the only name follows a column without a name, as pandas writes its index.
 		unnamedFirst := h.matches == best.matches && len(best.names) == 1 && slices.Index(h.names, "") == 0
 		undecided := best.matches == 0 || unnamedFirst
@@ -66,7 +69,7 @@ func (f *File) findDelimited(findHeader func(records) header) (header, opener, e
 	escapes := f.cfg.Backslash == BackslashEscape
 	noQuotes := escapes && f.cfg.Comma == '\t' && !f.slashes.quote && !bytes.HasPrefix(top, []byte(`"`))
 	return best, func(raw io.Reader) records {
-		return &CSV{buf: newBuffer(f.text(raw)), comma: f.cfg.Comma, line: 1, lenient: true, escapes: escapes, noQuotes: noQuotes}
+		return newCSV(f.text(raw), f.cfg.Comma, MaxRecord, &dialect{comma: f.cfg.Comma, escapes: escapes, noQuotes: noQuotes})
 	}, nil
 }
 
@@ -179,7 +182,7 @@ func (t *table) read() *tableRecord {
 func (t *table) markEnd(line int) {
 	t.endLine = line
 	if text, ok := t.src.(*CSV); ok {
-		t.endLine = text.line - 1
+		t.endLine = text.lastLine()
 	}
 }
 
@@ -204,8 +207,8 @@ func (t *table) readCells() (cells [][]byte, line int, err error) {
 			return nil, line, &Fault{Line: line, Reason: reasonOtherHeader}
 		case len(cells) != len(t.header.names):
 			ragged := &Fault{Line: line, Reason: reasonRagged(len(cells), len(t.header.names))}
-			if text, ok := t.src.(*CSV); ok && text.rewind > 0 {
-				text.Rewind()
+			if text, ok := t.src.(*CSV); ok && text.lastLine() > line {
+				ragged.Reason += fmt.Sprintf(", and its quotes join the lines up to %d: correct the quotes", text.lastLine())
 				return nil, line, ragged
 			}
 			return cells, line, ragged

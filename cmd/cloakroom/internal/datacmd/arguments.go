@@ -49,7 +49,11 @@ func ReadIDsFrom(env *cli.Env, args []string, extract func(list string) (string,
 	if err == nil {
 		return ids, nil
 	}
-	if table, notTable := rows.OpenList(bytes.NewReader(file)); notTable == nil && !jsonMember.MatchString(list) {
+	table, notTable := rows.OpenList(bytes.NewReader(file))
+	if errors.Is(notTable, rows.ErrEncoding) {
+		return nil, cli.UsageError(notTable)
+	}
+	if notTable == nil && !jsonMember.MatchString(list) {
 		column, tableErr := readColumn(table)
 		if len(column) > 0 {
 			return column, nil
