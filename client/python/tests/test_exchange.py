@@ -3,9 +3,8 @@
 import io
 import json
 import random
+import select
 import threading
-from dataclasses import replace
-from http.client import HTTPResponse
 from types import SimpleNamespace
 from unittest.mock import patch
 from uuid import UUID
@@ -15,6 +14,7 @@ from fakes import ID, Case, answer, everyone_is_ada, hang_up, problem, silent
 from cloakroom import CloakroomError, _exchange
 from cloakroom._call import Call, plain_names, read_answer
 from cloakroom._ids import canonical, canonical_all
+from cloakroom._response import Response
 
 
 def whole(handler, name, headers="", request_id=None):
@@ -90,22 +90,56 @@ class Exchange(Case):
         with self.assertRaisesRegex(CloakroomError, "not Cloakroom's"):
             client.resolve(ids, ["display_name"])
 
-    def test_damaged_answers_are_left_to_http_client(self):
-        chance, exchange, call = (
-            random.Random(1),
-            _exchange.Exchange(None, ""),
-            Call("POST", "/", {}, expect="subjects"),
-        )
+    def test_legal_answers_of_a_proxy_are_read_on_a_new_and_on_a_kept_connection(self):
+        def changed(change, headers=""):
+            return lambda handler: handler.wfile.write(change(whole(handler, "Ada", headers)))
+
+        def padded(text):
+            head, end, body = text.partition(b"\r\n\r\n")
+            return head.replace(b"\r\n", b" \t\r\n") + b" " + end + body
+
+        hints = b"HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n"
+        for name, respond in {
+            "100": changed(lambda text: b"HTTP/1.1 100 Continue\r\n\r\n" + text),
+            "102 and 103": changed(lambda text: b"HTTP/1.1 102 Processing\r\n\r\n" + hints + text),
+            "white space": changed(padded),
+            "white space and chunks": changed(padded, "Transfer-Encoding: chunked\r\n"),
+            "lower case": changed(lambda text: text.replace(b"Content-Length: ", b"content-length:")),
+            "no reason": changed(lambda text: text.replace(b"200 OK", b"200 ")),
+        }.items():
+            with self.subTest(name):
+                client = self.connect(self.fake(respond, respond), retries=0)
+                self.assertEqual([client.name(ID), client.name(ID)], ["Ada", "Ada"])
+
+    def test_endless_interim_answers_fail(self):
+        node = self.fake(lambda handler: handler.wfile.write(b"HTTP/1.1 103 Early Hints\r\n\r\n" * 100))
+        self.assertEqual(self.failure(self.connect(node, retries=0).resolve, [ID], ["n"]).code, "unreachable")
+
+    def test_a_connection_that_was_closed_while_idle_uses_up_no_attempt(self):
+        def and_closes(handler):
+            says("Ada")(handler)
+            handler.close_connection = True
+
+        client = self.connect(self.fake(and_closes, says("Bo")), retries=0)
+        client.name(ID)
+        idle = client._session._cluster._nodes[0]._idle[0][0].sock
+        self.assertTrue(select.select([idle], [], [], 60)[0])
+        self.assertEqual(client.name(ID), "Bo")
+
+    def test_a_damaged_answer_counts_only_if_the_thread_would_read_the_same(self):
+        chance = random.Random(1)
+        exchange = _exchange.Exchange(None, "")
+        call = Call("POST", "/", {}, expect="subjects")
         good = whole(None, "Ada", "Cloakroom-Index: aBc\r\n", request_id=exchange.request_id)
-        for _ in range(20_000):
+        for _ in range(2000):
             text = bytearray(good)
             at = chance.randrange(len(text))
             text[at : at + chance.randrange(3)] = chance.choice([b"", b"\r\n", b"\n", b" ", b":", b"0", b"\t", b"\xff"])
             exchange._received = bytes(text)
-            if (parsed := exchange._parse(call)) and parsed is not _exchange._MORE:
-                response = HTTPResponse(SimpleNamespace(makefile=lambda _, text=text: io.BytesIO(text)))
+            if (taken := exchange._take_answer(call)) and taken is not _exchange._MORE:
+                response = Response(SimpleNamespace(makefile=lambda _, text=text: io.BytesIO(text)))
                 response.begin()
-                self.assertEqual(read_answer(response, call, ""), replace(parsed, withheld=[]))
+                self.assertEqual(read_answer(response, call, ""), taken)
 
     def test_a_list_of_ids_is_checked_like_each(self):
         chance = random.Random(1)

@@ -170,13 +170,14 @@ class QuickWrites(Case):
         self.assertEqual(self.compare(deposit, hang_up, ANSWERS["409"]), ("value-taken", 409, True, 0))
 
     def test_a_connection_that_the_node_has_closed(self):
-        def write(client):
+        def outcome(answer):
+            client = self.with_connection(answer, first=says(end=10_000))
             idle = client._session._cluster._nodes[0]._idle[0][0].sock
             self.assertTrue(select.select([idle], [], [], 60)[0])
-            return deposit(client)
+            return self.outcome(deposit, client)[0]
 
-        self.assertTrue(self.compare(write, says(), first=says(end=10_000)).created)
-        self.assertEqual(self.compare(write, ANSWERS["503"], first=says(end=10_000)), ("sealed", 503, True, 0))
+        self.assertTrue(outcome(says()).created)
+        self.assertEqual(outcome(ANSWERS["503"]), ("sealed", 503, False, 0))  # nothing was sent on the closed one
 
     def test_a_write_that_is_unsafe_to_repeat_gets_a_new_connection(self):
         client = self.with_connection(hang_up, others=[says()])

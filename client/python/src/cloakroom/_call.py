@@ -4,11 +4,11 @@ import json
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from http.client import HTTPResponse
 from typing import Any, cast
 
 from ._errors import bad_answer, problem
 from ._options import check_visible
+from ._response import Response
 
 _MAX_ANSWER_BYTES = 80 << 20  # above 1,000 people of 64 KiB
 
@@ -103,17 +103,22 @@ def read_headers(purpose: str | None, after: str | None = None, linearizable: bo
     }
 
 
-def read_answer(response: HTTPResponse, call: Call, address: str) -> Answer:
-    body = decode(response.read(_MAX_ANSWER_BYTES))
-    wait = response.getheader("Retry-After", "")
+def read_answer(response: Response, call: Call, address: str) -> Answer:
+    text = response.read(_MAX_ANSWER_BYTES)
+    status = response.status
+    if status == 200 and call.field and (names := plain_names(text, call.field, call.reads)):
+        return Answer(status, None, {}, 0, names)
+    body = decode(text)
+    wait = response.header("Retry-After")
     retry_after = float(wait) if wait.isdecimal() else 0
-    if response.status >= 300:
-        raise problem(response.status, retry_after, body, address)
+    if status >= 300:
+        raise problem(status, retry_after, body, address)
     if body.get(call.expect) is None:
-        raise bad_answer(response.status, address)
-    withheld = response.getheader("Cloakroom-Withheld", "").replace(",", " ").split()
-    index, renew = response.getheader("Cloakroom-Index"), response.getheader("Cloakroom-Renew")
-    return Answer(response.status, index, body, retry_after, withheld=withheld, renew=renew)
+        raise bad_answer(status, address)
+    withheld = response.header("Cloakroom-Withheld").replace(",", " ").split()
+    index = response.header("Cloakroom-Index") or None
+    renew = response.getheader("Cloakroom-Renew")
+    return Answer(status, index, body, retry_after, withheld=withheld, renew=renew and renew.strip())
 
 
 def plain_names(body: bytes, field: str, count: int) -> list[str] | None:

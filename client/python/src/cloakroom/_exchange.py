@@ -1,33 +1,32 @@
 """Makes a request on an open connection, in the caller's thread.
 
-A thread and http.client take 400 µs for each request. So the caller itself sends a call, and takes the answer if it is
-the usual one and comes soon. In every other case, a thread and http.client continue with the bytes so far.
+A thread takes longer than the usual request. So the caller itself sends a call, and lets http.client read the answer if
+it is the usual one and comes soon. In every other case, a thread continues with the bytes so far.
 """
 
 import http.client
+import io
 import os
-import re
 import signal
+import socket
 import time
 import traceback
 from collections.abc import Mapping
-from http.client import HTTPConnection, HTTPResponse
+from http.client import HTTPConnection, HTTPException
 from types import FunctionType
+from typing import cast
 
-from ._call import Answer, Call, decode, plain_names
-from ._response import OwnResponse, wait_for_data
+from ._call import Answer, Call, read_answer
+from ._errors import CloakroomError
+from ._response import OwnResponse, Response, wait_for_data
+
+REQUEST_ID = "Cloakroom-Request-Id"
 
 _MAX_REQUEST_BYTES = 8 << 10  # fits the socket's buffer, so sending does not wait
 _MAX_ANSWER_BYTES = 256 << 10
 _TIMER_ERROR = 0.01  # the timers of gevent and eventlet may end a little early
 _TRACED_METHODS = "request", "putrequest", "endheaders", "send", "getresponse"
 _HEAD_END = b"\r\n\r\n"
-_PLAIN_HEAD = re.compile(rb"HTTP/1\.1 (20[0-2]) [ -~]*(?:\r\n[!-9;-~]+:[ -~]*)*")
-_INDEX = re.compile(rb"\r\ncloakroom-index: *([^\r]*)", re.IGNORECASE)
-_RENEW = re.compile(rb"\r\ncloakroom-renew: *([^\r]*)", re.IGNORECASE)
-_HEADERS = re.compile(
-    rb"\r\n(content-length|cloakroom-request-id|cloakroom-withheld|transfer-encoding|connection|retry-after): *([^\r]*)"
-)
 
 
 def is_traced() -> bool:
@@ -42,6 +41,13 @@ def is_traced() -> bool:
 def _is_from_signal_handler(error: OSError) -> bool:
     handlers = {getattr(signal.getsignal(number), "__code__", None) for number in signal.valid_signals()}
     return any(frame.f_code in handlers for frame, _ in traceback.walk_tb(error.__traceback__))
+
+
+class _Received(io.BytesIO):
+    """Takes the place of the socket, so that http.client never waits."""
+
+    def makefile(self, _mode: str) -> "_Received":
+        return self
 
 
 class Exchange:
@@ -76,7 +82,7 @@ class Exchange:
                 if not (chunk := sock.recv(64 << 10)):
                     break
                 self._received += chunk
-                if (answer := self._parse(call)) is not _MORE:
+                if (answer := self._take_answer(call)) is not _MORE:
                     return answer
         except OSError as error:
             timed_out = isinstance(error, TimeoutError) and time.monotonic() >= deadline - _TIMER_ERROR
@@ -88,7 +94,7 @@ class Exchange:
                 self._error = error
         return None
 
-    def response(self, call: Call) -> HTTPResponse:
+    def response(self, call: Call) -> Response:
         if self._error:
             raise self._error
         if self._unsent:
@@ -101,29 +107,28 @@ class Exchange:
             raise
         return response
 
-    def _parse(self, call: Call) -> Answer | None:
+    def _take_answer(self, call: Call) -> Answer | None:
         """Return the answer if it is whole and usual, `_MORE` if it may become that, and otherwise None."""
-        head, end, body = self._received.partition(_HEAD_END)
-        if not end:
-            return _MORE if len(head) < _MAX_REQUEST_BYTES else None
-        headers = sorted(_HEADERS.findall(head.lower()))
-        indexes: list[bytes] = [] if call.reads else _INDEX.findall(head)
-        if not (plain := _PLAIN_HEAD.fullmatch(head)) or len(headers) != 2 or len(indexes) > 1:
+        if _HEAD_END not in self._received:
+            return _MORE if len(self._received) < _MAX_REQUEST_BYTES else None
+        stream = _Received(self._received)
+        response = Response(cast(socket.socket, stream), method=call.method)
+        try:
+            response.begin()
+        except HTTPException:
             return None
-        name, length = headers[1]
-        usual = headers[0] == (b"cloakroom-request-id", self.request_id.encode()) and name == b"content-length"
-        if not usual or not length.isdigit() or len(length) > 9 or not len(body) <= int(length) <= _MAX_ANSWER_BYTES:
+        is_ours = response.header(REQUEST_ID) == self.request_id
+        if not is_ours or response.status >= 300 or response.will_close or response.length is None:
             return None
-        if len(body) < int(length):
+        arrived = len(self._received) - stream.tell()
+        if not arrived <= response.length <= _MAX_ANSWER_BYTES:
+            return None
+        if arrived < response.length:
             return _MORE
-        status, index = int(plain[1]), indexes[0].decode() if indexes else None
-        if call.field and (names := plain_names(body, call.field, call.reads)):
-            return Answer(status, index, {}, 0, names)
-        members = decode(body)
-        if members.get(call.expect) is None:
+        try:
+            return read_answer(response, call, "")
+        except CloakroomError:
             return None
-        renew = _RENEW.search(head) if call.method == "GET" else None
-        return Answer(status, index, members, 0, renew=renew[1].decode() if renew else None)
 
 
 _MORE = Answer(0, None, {}, 0)

@@ -5,26 +5,27 @@ import os
 import random
 import re
 import socket
+import ssl
 import threading
 import time
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
-from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from typing import cast
 from urllib.parse import SplitResult
 
 from ._abort import Abort
 from ._call import Answer, Call, read_answer
 from ._dial import dial, shake_hands
 from ._errors import CloakroomError
-from ._exchange import Exchange, is_traced
+from ._exchange import REQUEST_ID, Exchange, is_traced
 from ._process import is_in_background
-from ._response import OwnResponse
+from ._response import OwnResponse, Response
 from ._tls import Trust
 from ._token import Token
 
 _MAX_IDLE = 64
 _IDLE_SECONDS = 30
-_REQUEST_ID = "Cloakroom-Request-Id"
 
 codecs.lookup("idna")  # a connection needs it, and at the end of a program nothing can be imported
 
@@ -86,7 +87,7 @@ class Node:
         timeout: float,
         begun: Exchange | None = None,
         on_token: Callable[[str], object] = lambda _: None,
-    ) -> Generator[HTTPResponse, None, None]:
+    ) -> Generator[Response, None, None]:
         """Repeat a request once if the token has changed. That is always safe: a 401 means that nothing was done."""
         token = begun.token if begun else self._token.get() if call.token is None else call.token
         on_token(token)
@@ -101,7 +102,7 @@ class Node:
     @contextmanager
     def _request(
         self, call: Call, token: str, abort: Abort, connect_timeout: float, timeout: float, begun: Exchange | None
-    ) -> Generator[HTTPResponse, None, None]:
+    ) -> Generator[Response, None, None]:
         """Send the call, and yield the response.
 
         A `once` call gets a new connection. If that cannot be made, nothing was sent, and another node may be asked.
@@ -121,8 +122,8 @@ class Node:
                     connection.request(
                         call.method, self._url.path + call.path, call.body, _headers(call, token, request_id)
                     )
-                with begun.response(call) if begun else connection.getresponse() as response:
-                    if response.getheader(_REQUEST_ID, request_id) != request_id:  # a proxy's error page has none
+                with begun.response(call) if begun else cast(Response, connection.getresponse()) as response:
+                    if response.header(REQUEST_ID) not in (request_id, ""):  # a proxy's error page has none
                         raise ConnectionError("the answer belongs to another request")
                     try:
                         yield response
@@ -174,6 +175,14 @@ class Node:
                 shake_hands(secure)
 
     def _take(self) -> HTTPConnection | None:
+        """Return a kept connection that the other side has not closed meanwhile."""
+        while connection := self._pop_idle():
+            if _is_silent(connection.sock):
+                return connection
+            connection.close()
+        return None
+
+    def _pop_idle(self) -> HTTPConnection | None:
         with self._lock:
             while self._idle:
                 connection, used = self._idle.pop()
@@ -190,8 +199,20 @@ class Node:
                 connection.close()
 
     def _drop_idle(self) -> None:
-        while connection := self._take():
+        while connection := self._pop_idle():
             connection.close()
+
+
+def _is_silent(sock: socket.socket) -> bool:
+    """Report whether there is nothing to read, not even an end. Unlike a poll, this lets no other greenlet run."""
+    try:
+        sock.setblocking(False)  # each request sets its own timeout
+        sock.recv(1)
+    except (BlockingIOError, ssl.SSLWantReadError):
+        return True
+    except OSError:
+        return False
+    return False
 
 
 def _headers(call: Call, token: str, request_id: str) -> dict[str, str]:
@@ -201,6 +222,6 @@ def _headers(call: Call, token: str, request_id: str) -> dict[str, str]:
         "Cloakroom-Actor": call.actor,
         "Cloakroom-Drawn": call.drawn.header() if call.drawn else None,
         "Content-Type": "application/json" if call.body else None,
-        _REQUEST_ID: request_id,
+        REQUEST_ID: request_id,
     }
     return {name: value for name, value in headers.items() if value}

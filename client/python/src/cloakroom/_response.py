@@ -1,17 +1,44 @@
-"""A response that only the process that asked can read."""
+"""The responses of http.client, as a proxy may send them and as a process that forks must read them."""
 
 import io
 import os
 import select
 import selectors
 import socket
-from http.client import HTTPResponse
+from http.client import HTTPException, HTTPResponse
 from typing import Any
 
 from ._process import forks_allowed
 
+_MAX_INTERIM_ANSWERS = 10
 
-class OwnResponse(HTTPResponse):
+
+class Response(HTTPResponse):
+    """Adds two rules that http.client lacks.
+
+    Any number of interim answers may come first (RFC 9110, 15.2), and white space after a header's value is no part of
+    it (RFC 9112, 5).
+    """
+
+    def begin(self) -> None:
+        for _ in range(_MAX_INTERIM_ANSWERS + 1):
+            super().begin()
+            if self.status >= 200:
+                break
+            vars(self)["headers"] = None  # otherwise http.client takes the response for begun
+        else:
+            raise HTTPException("too many interim answers")
+        if not self.chunked and self.header("Transfer-Encoding").lower() == "chunked":
+            self.chunked = True
+            self.chunk_left = None
+            self.length = None
+
+    def header(self, name: str) -> str:
+        """Return the header's value, or "" if there is none."""
+        return self.getheader(name, "").strip(" \t")
+
+
+class OwnResponse(Response):
     """Greenlets survive a fork. In the child, one that waits here would take the parent's answer or events."""
 
     def __init__(self, sock: socket.socket, *args: Any, received: bytes = b"", **kwargs: Any) -> None:
