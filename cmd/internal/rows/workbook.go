@@ -4,13 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"cloakroom/cmd/internal/xlsx"
 )
-
-// MaxWorkbook bounds an unpacked xlsx file, in bytes.
-const MaxWorkbook = xlsx.MaxBytes
 
 var errSeveralSheets = errors.New("sheets have people")
 
@@ -27,7 +23,7 @@ func (f *File) examineWorkbook() error {
 
 // findSheet finds the sheet with the people. Only one sheet may have a header that fits.
 func (f *File) findSheet(findHeader func(records) header, fits func(*header) bool) (header, opener, error) {
-	book, err := xlsx.Open(f.unpacked(f.in.whole()))
+	book, err := xlsx.Open(f.unpacked(f.in.whole()), f.cfg.Sheet)
 	if err != nil {
 		return header{}, nil, err
 	}
@@ -36,9 +32,6 @@ func (f *File) findSheet(findHeader func(records) header, fits func(*header) boo
 	var chosen *xlsx.Sheet
 	fitting := 0
 	for _, candidate := range book.Sheets {
-		if !strings.EqualFold(candidate.Name, f.cfg.Sheet) && (f.cfg.Sheet != "" || candidate.Hidden) {
-			continue
-		}
 		top := openSheet(candidate, 0, false)
 		h := findHeader(top)
 		if err := unlessEnd(top.err); err != nil {

@@ -3,8 +3,7 @@
 // [Open] returns a [Book]. Call [Sheet.Rows] on one of its sheets, and then [Rows.Next] until io.EOF.
 //
 // A [Cell] holds its value, and not the text that its format displays. If the value cannot be known,
-// the cell has the reason. The streaming reader of excelize cannot do that: it reports neither the
-// type nor the format of a cell, and it rounds numbers.
+// the cell has the reason. DESIGN.md says why no library does this.
 //
 // Nothing goes to a temporary file, and no error quotes the workbook. The package is not
 // safe for concurrent use.
@@ -14,83 +13,103 @@ import (
 	"archive/zip"
 	"bytes"
 	"cmp"
-	"encoding/xml"
 	"errors"
-	"fmt"
 	"io"
 	"path"
 	"strings"
 )
 
-// MaxBytes bounds a workbook, packed and unpacked.
-const MaxBytes = 512 << 20
+// ErrDamaged means that a file is no workbook.
+var ErrDamaged = errors.New("the file is a zip archive, but not an intact .xlsx workbook: unpack it, or save it as .xlsx or CSV")
 
-// The faults of a whole workbook.
-var (
-	ErrDamaged  = errors.New("the file is a zip archive, but not an intact .xlsx workbook: unpack it, or save it as .xlsx or CSV")
-	ErrTooLarge = fmt.Errorf("the workbook has more than %d MiB when unpacked: save it as CSV", MaxBytes>>20)
-)
-
-// Book is an open workbook. It holds the packed file and the shared texts in memory.
+// Book is an open workbook. It holds the packed file and the shared texts of its Sheets in memory.
 type Book struct {
 	Sheets []*Sheet
 
-	parts    map[string]*zip.File // by name in lower case
-	texts    [][]byte             // the shared strings, which cells refer to by index
-	formats  []format             // indexed by a cell's style
-	date1904 bool
+	files        map[string]*zip.File // by name in lower case
+	texts        texts
+	formats      []*format // indexed by a cell's style
+	date1904     bool
+	uncalculated bool // its program has not calculated the formulas
+	cells        int  // so far, for maxCells
+	merges       int  // so far, for maxMerges
 }
 
-// Open reads a workbook.
-func Open(src io.Reader) (*Book, error) {
-	packed, err := io.ReadAll(io.LimitReader(src, MaxBytes+1))
+// Open reads a workbook, and verifies the sheet with the given name. Without a name, it takes all visible sheets.
+func Open(src io.Reader, sheet string) (*Book, error) {
+	packed, err := io.ReadAll(io.LimitReader(src, maxBytes+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(packed) > MaxBytes {
-		return nil, ErrTooLarge
+	if len(packed) > maxBytes {
+		return nil, errBytes
 	}
 	archive, err := zip.NewReader(bytes.NewReader(packed), int64(len(packed)))
 	if err != nil {
 		return nil, ErrDamaged
 	}
-	b, left := &Book{parts: map[string]*zip.File{}}, uint64(MaxBytes)
-	for _, part := range archive.File {
-		if part.UncompressedSize64 > left {
-			return nil, ErrTooLarge
+	b, left := &Book{files: map[string]*zip.File{}}, uint64(maxBytes)
+	for _, file := range archive.File {
+		if file.UncompressedSize64 > left {
+			return nil, errBytes
 		}
-		left -= part.UncompressedSize64
-		b.parts[strings.ToLower(strings.ReplaceAll(part.Name, `\`, "/"))] = part
+		left -= file.UncompressedSize64
+		b.files[strings.ToLower(strings.ReplaceAll(file.Name, `\`, "/"))] = file
 	}
-	if b.load() != nil || len(b.Sheets) == 0 {
-		return nil, ErrDamaged
+	if err := b.load(sheet); err != nil {
+		return nil, err
 	}
 	return b, nil
 }
 
-// load reads the parts that all sheets share.
-func (b *Book) load() error {
+// load verifies the wanted sheets, and reads the parts that they share.
+func (b *Book) load(wanted string) error {
 	top, _ := b.relations("") // on error, the usual name is tried
 	name := cmp.Or(top["officeDocument"], "xl/workbook.xml")
 	var workbook struct {
 		Properties struct {
 			Date1904 bool `xml:"date1904,attr"`
 		} `xml:"workbookPr"`
+		Calculation struct {
+			OnLoad bool `xml:"fullCalcOnLoad,attr"`
+			OnSave bool `xml:"calcOnSave,attr"`
+		} `xml:"calcPr"`
 		Sheets []struct {
 			Name  string `xml:"name,attr"`
 			State string `xml:"state,attr"`
 			ID    string `xml:"id,attr"`
 		} `xml:"sheets>sheet"`
 	}
+	workbook.Calculation.OnSave = true // the default
 	related, err := b.relations(name)
-	if err = errors.Join(err, b.decode(name, &workbook)); err != nil {
+	if err = cmp.Or(err, b.decode(name, &workbook)); err != nil {
 		return err
 	}
-	b.date1904 = workbook.Properties.Date1904
-	for _, s := range workbook.Sheets {
-		b.Sheets = append(b.Sheets, &Sheet{Name: s.Name, Hidden: s.State != "" && s.State != "visible", book: b, part: related["#"+s.ID]})
+	if len(workbook.Sheets) == 0 {
+		return ErrDamaged
 	}
-	return errors.Join(b.loadTexts(cmp.Or(related["sharedStrings"], "xl/sharedstrings.xml")), b.loadFormats(cmp.Or(related["styles"], "xl/styles.xml")))
+	b.date1904 = workbook.Properties.Date1904
+	b.uncalculated = workbook.Calculation.OnLoad || !workbook.Calculation.OnSave
+	seen := map[string]bool{} // a part that many sheets name would be read many times
+	for _, s := range workbook.Sheets {
+		visible := s.State == "" || s.State == "visible"
+		if !strings.EqualFold(s.Name, wanted) && (wanted != "" || !visible) {
+			continue
+		}
+		sheet := &Sheet{book: b, part: related["#"+s.ID], merges: map[position]int{}}
+		if seen[sheet.part] {
+			return ErrDamaged
+		}
+		seen[sheet.part] = true
+		if err := sheet.verify(); err != nil {
+			return err
+		}
+		b.Sheets = append(b.Sheets, sheet)
+	}
+	if err := b.loadFormats(cmp.Or(related["styles"], "xl/styles.xml")); err != nil {
+		return err
+	}
+	return b.loadTexts(cmp.Or(related["sharedStrings"], "xl/sharedstrings.xml"))
 }
 
 // relations returns the parts that the named part refers to. Each is listed under "#" plus its id,
@@ -116,54 +135,19 @@ func (b *Book) relations(name string) (map[string]string, error) {
 	return related, err
 }
 
-// open returns a decoder for a part. It needs no closing, because the archive is in memory.
-func (b *Book) open(name string) (*xml.Decoder, error) {
-	part := b.parts[name]
-	if part == nil {
-		return nil, ErrDamaged
-	}
-	text, err := part.Open()
-	if err != nil {
-		return nil, ErrDamaged
-	}
-	return xml.NewDecoder(text), nil
-}
-
-// each visits the elements of a part. It reads to the end, where the checksum is verified.
-func (b *Book) each(name string, visit func(*xml.Decoder, xml.StartElement) error) error {
-	d, err := b.open(name)
-	for err == nil {
-		var token xml.Token
-		if token, err = d.Token(); err == io.EOF {
-			return nil
-		}
-		if start, ok := token.(xml.StartElement); ok {
-			err = visit(d, start)
-		}
-	}
-	return ErrDamaged
-}
-
-func (b *Book) decode(name string, into any) error {
-	return b.each(name, func(d *xml.Decoder, root xml.StartElement) error { return d.DecodeElement(into, &root) })
-}
-
 func (b *Book) loadTexts(name string) error {
-	if b.parts[name] == nil {
+	if b.files[name] == nil {
 		return nil
 	}
-	return b.each(name, func(d *xml.Decoder, start xml.StartElement) error {
-		if start.Name.Local != "si" {
-			return nil
-		}
-		c, err := readContent(d.Token, "si")
-		b.texts = append(b.texts, unescape(c.text))
+	p, err := b.open(name)
+	if err != nil {
 		return err
-	})
+	}
+	return b.texts.load(p)
 }
 
 func (b *Book) loadFormats(name string) error {
-	if b.parts[name] == nil {
+	if b.files[name] == nil {
 		return nil
 	}
 	type entry struct {
@@ -174,17 +158,22 @@ func (b *Book) loadFormats(name string) error {
 		Custom []entry `xml:"numFmts>numFmt"`
 		Cells  []entry `xml:"cellXfs>xf"`
 	}
-	err := b.decode(name, &styles)
-	custom := map[int]format{}
+	if err := b.decode(name, &styles); err != nil {
+		return err
+	}
+	byID, size := map[int]*format{}, 0
 	for _, f := range styles.Custom {
-		custom[f.ID] = parseFormat(f.Code)
+		size += len(f.Code)
+		if len(f.Code) > maxFormat || size > maxFormats {
+			return errSettings
+		}
+		byID[f.ID] = new(parseFormat(f.Code))
 	}
 	for _, style := range styles.Cells {
-		f, ok := custom[style.ID]
-		if !ok {
-			f = builtinFormat(style.ID)
+		if byID[style.ID] == nil {
+			byID[style.ID] = new(builtinFormat(style.ID))
 		}
-		b.formats = append(b.formats, f)
+		b.formats = append(b.formats, byID[style.ID])
 	}
-	return err
+	return nil
 }

@@ -32,7 +32,8 @@ const (
 
 const (
 	faultDamaged  = "is a damaged cell: enter it again"
-	faultNoResult = "has a formula whose result is not in the file: open the file in a spreadsheet and save it"
+	faultNoResult = "has a formula whose result is not in the file: recalculate all formulas in a spreadsheet, and paste the column as values"
+	faultLongRow  = "is in a row of more than 1 MiB: shorten the row"
 	faultLong     = "is a number of more than 15 digits, which a spreadsheet rounds: export the column as text"
 	faultEarly    = "is an empty date, or one before March 1900, on which spreadsheets disagree: write it as text"
 	faultNoDate   = "has the format of a date or a time, but a number that is none: check the cell"
@@ -47,17 +48,17 @@ var isoMidnight = regexp.MustCompile(`T00:00(:00(\.0+)?)?Z?$`)
 func (b *Book) cell(kind string, style int, c content) Cell {
 	value := bytes.TrimSpace(c.text)
 	switch {
+	case c.formula && !b.hasResult(kind, c):
+		return faulty(faultNoResult)
 	case kind == "str" || kind == "inlineStr":
 		return Cell{Text: unescape(c.text)}
-	case len(value) == 0 && c.formula:
-		return faulty(faultNoResult)
 	case len(value) == 0:
 		return Cell{}
 	}
 	switch kind {
 	case "s":
-		if i, err := strconv.Atoi(string(value)); err == nil && 0 <= i && i < len(b.texts) {
-			return Cell{Text: b.texts[i]}
+		if text, ok := b.texts.get(value); ok {
+			return Cell{Text: text}
 		}
 	case "b":
 		if truth, err := strconv.ParseBool(string(value)); err == nil {
@@ -68,15 +69,27 @@ func (b *Book) cell(kind string, style int, c content) Cell {
 	case "d":
 		return Cell{Text: isoMidnight.ReplaceAll(value, nil), Kind: Date}
 	case "", "n":
-		var f format
+		f := &format{}
 		if 0 <= style && style < len(b.formats) {
 			f = b.formats[style]
 		}
 		if number, err := strconv.ParseFloat(string(value), 64); err == nil && !math.IsNaN(number) {
-			return b.number(number, &f)
+			return b.number(number, f)
 		}
 	}
 	return faulty(faultDamaged)
+}
+
+// hasResult reports whether the value of a cell with a formula is its result. A library that cannot calculate
+// writes no value, an empty one or 0, and asks the spreadsheet to calculate.
+func (b *Book) hasResult(kind string, c content) bool {
+	switch string(bytes.TrimSpace(c.text)) {
+	case "":
+		return c.saved && !b.uncalculated && (kind == "str" || kind == "inlineStr")
+	case "0", "0.0":
+		return !b.uncalculated
+	}
+	return true
 }
 
 // number converts a number, which may stand for a date.

@@ -1,24 +1,18 @@
 package xlsx
 
 import (
+	"cmp"
 	"encoding/xml"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 )
 
-// maxColumns is how wide a sheet can be.
-const maxColumns = 16384
-
 // Sheet is one sheet of a workbook.
 type Sheet struct {
-	Name   string
-	Hidden bool
-
 	book   *Book
 	part   string
-	merges map[position]int // from the first cell of a merged range to its last row; nil until the sheet is verified
+	merges map[position]int // from the first cell of a merged range to its last row
 }
 
 // position is the place of a cell. Rows count from 1, columns from 0.
@@ -36,24 +30,79 @@ func parsePosition(ref string) (p position, ok bool) {
 	return p, 0 < len(letters) && len(letters) <= 3 && p.column < maxColumns
 }
 
-// verify reads a sheet to its end, so that a damaged sheet yields no rows. It also collects the merged
-// ranges, which follow the rows in the file.
+// parseRange reads a reference such as A1:B2, or that of a single cell.
+func parseRange(ref string) (first, last position, ok bool) {
+	from, to, _ := strings.Cut(ref, ":")
+	first, firstOK := parsePosition(from)
+	last, lastOK := parsePosition(cmp.Or(to, from))
+	return first, last, firstOK && lastOK
+}
+
+// cellColumn returns the column of a cell. A cell without a reference is in the column next.
+func cellColumn(start xml.StartElement, next int) (int, error) {
+	column, ok := next, next < maxColumns
+	if ref := attribute(start, "r"); ref != "" {
+		var p position
+		p, ok = parsePosition(strings.ToUpper(ref))
+		column = p.column
+	}
+	if !ok {
+		return 0, ErrDamaged
+	}
+	return column, nil
+}
+
+// verify reads a sheet to its end, so that a sheet that is damaged or over a limit yields no rows. It also collects the
+// shared texts that the sheet uses, and the merged ranges, which follow the rows in the file.
 func (s *Sheet) verify() error {
-	merges := map[position]int{}
-	err := s.book.each(s.part, func(_ *xml.Decoder, start xml.StartElement) error {
-		if start.Name.Local == "mergeCell" {
-			from, to, _ := strings.Cut(attribute(start, "ref"), ":")
-			first, _ := parsePosition(from)
-			if last, _ := parsePosition(to); last.row > first.row {
-				merges[first] = last.row
+	b := s.book
+	p, err := b.open(s.part)
+	if err != nil {
+		return err
+	}
+	var rows, next, width int
+	var rangeWidth int // a range can make each row this wide
+	return p.each(func(start xml.StartElement) error {
+		switch start.Name.Local {
+		case "row":
+			rows++
+			next, width = 0, 0
+		case "c":
+			column, err := cellColumn(start, next)
+			if err != nil {
+				return err
 			}
+			c, err := readContent(p.Token, "c")
+			if err != nil {
+				return err
+			}
+			if attribute(start, "t") == "s" {
+				b.texts.use(c.text)
+			}
+			if _, last, ok := parseRange(c.array); ok {
+				rangeWidth = max(rangeWidth, last.column+1)
+				b.cells += last.column
+			}
+			next = column + 1
+			if len(c.text) > 0 || c.formula {
+				b.cells += max(next-width, 0)
+				width = max(width, next)
+			}
+		case "mergeCell":
+			if first, last, ok := parseRange(attribute(start, "ref")); ok && last.row > first.row {
+				s.merges[first] = last.row
+				rangeWidth = max(rangeWidth, first.column+1)
+				b.merges++
+			}
+		}
+		switch {
+		case max(b.cells, rows*rangeWidth) > maxCells:
+			return errCells
+		case b.merges > maxMerges:
+			return errMerges
 		}
 		return nil
 	})
-	if err == nil {
-		s.merges = merges
-	}
-	return err
 }
 
 // Rows reads the rows of a sheet from its top.
@@ -62,32 +111,32 @@ type Rows struct {
 	tokens *xml.Decoder
 	line   int
 	cells  []Cell
-	merged []mergedCell // the ranges that reach into this row
+	size   int                 // of the texts in cells
+	spans  map[int]spannedCell // by column, the ranges that reach into this row
 }
 
-type mergedCell struct {
+// spannedCell stands for the cells of a column, down to lastRow.
+type spannedCell struct {
 	Cell
-	column, lastRow int
+	lastRow int
 }
 
 // Rows starts reading the sheet.
 func (s *Sheet) Rows() (*Rows, error) {
-	if s.merges == nil {
-		if err := s.verify(); err != nil {
-			return nil, err
-		}
+	p, err := s.book.open(s.part)
+	if err != nil {
+		return nil, err
 	}
-	tokens, err := s.book.open(s.part)
-	return &Rows{sheet: s, tokens: tokens}, err
+	return &Rows{sheet: s, tokens: p.decoder, spans: map[int]spannedCell{}}, nil
 }
 
 // Next returns the next row that is not empty and its number, or io.EOF. The cells are valid
 // until the next call. A cell that is merged over several rows appears in each of them.
 func (r *Rows) Next() (cells []Cell, line int, err error) {
-	r.cells = r.cells[:0]
+	r.cells, r.size = r.cells[:0], 0
 	for column := 0; err == nil; {
 		var token xml.Token
-		token, err = r.tokens.RawToken() // skips the check for matching tags, which verify has made
+		token, err = r.tokens.RawToken() // skips the checks that verify has made
 		switch t := token.(type) {
 		case xml.StartElement:
 			if t.Name.Local == "row" {
@@ -98,7 +147,7 @@ func (r *Rows) Next() (cells []Cell, line int, err error) {
 			}
 		case xml.EndElement:
 			if t.Name.Local == "row" && len(r.cells) > 0 {
-				r.fillMerged()
+				r.fillSpans()
 				return r.cells, r.line, nil
 			}
 		}
@@ -109,24 +158,28 @@ func (r *Rows) Next() (cells []Cell, line int, err error) {
 	return nil, r.line, err
 }
 
-// readCell reads a cell. A cell without a reference is in the given column. It returns the next column.
-func (r *Rows) readCell(start xml.StartElement, column int) (int, error) {
-	if ref := attribute(start, "r"); ref != "" {
-		p, ok := parsePosition(strings.ToUpper(ref))
-		if !ok {
-			return 0, ErrDamaged
-		}
-		column = p.column
+// readCell reads a cell. A cell without a reference is in the column next. It returns the column after the cell.
+func (r *Rows) readCell(start xml.StartElement, next int) (int, error) {
+	column, err := cellColumn(start, next)
+	if err != nil {
+		return 0, err
 	}
 	c, err := readContent(r.tokens.RawToken, "c")
-	if err != nil || column >= maxColumns {
-		return 0, ErrDamaged
+	if err != nil {
+		return 0, err
 	}
 	style, _ := strconv.Atoi(attribute(start, "s"))
-	if cell := r.sheet.book.cell(attribute(start, "t"), style, c); len(cell.Text) > 0 {
-		r.set(column, cell)
-		if lastRow, merged := r.sheet.merges[position{r.line, column}]; merged {
-			r.merged = append(r.merged, mergedCell{cell, column, lastRow})
+	cell := r.sheet.book.cell(attribute(start, "t"), style, c)
+	if len(cell.Text) == 0 {
+		return column + 1, nil
+	}
+	r.set(column, cell)
+	if lastRow, merged := r.sheet.merges[position{r.line, column}]; merged {
+		r.spans[column] = spannedCell{r.cells[column], lastRow}
+	}
+	if _, last, ok := parseRange(c.array); ok && cell.Fault == faultNoResult { // only the first cell of an array has the formula
+		for i := column; i <= last.column; i++ {
+			r.spans[i] = spannedCell{cell, last.row}
 		}
 	}
 	return column + 1, nil
@@ -136,13 +189,21 @@ func (r *Rows) set(column int, cell Cell) {
 	for len(r.cells) <= column {
 		r.cells = append(r.cells, Cell{})
 	}
+	if size := r.size - len(r.cells[column].Text) + len(cell.Text); size <= maxText {
+		r.size = size
+	} else {
+		cell = faulty(faultLongRow)
+	}
 	r.cells[column] = cell
 }
 
-func (r *Rows) fillMerged() {
-	r.merged = slices.DeleteFunc(r.merged, func(m mergedCell) bool { return m.lastRow < r.line })
-	for _, m := range r.merged {
-		r.set(m.column, m.Cell)
+func (r *Rows) fillSpans() {
+	for column, span := range r.spans {
+		if span.lastRow < r.line {
+			delete(r.spans, column)
+		} else {
+			r.set(column, span.Cell)
+		}
 	}
 }
 
@@ -158,7 +219,9 @@ func attribute(start xml.StartElement, name string) string {
 // content is the XML content of a cell or a shared string.
 type content struct {
 	text    []byte // of the value, or of all runs of a rich text
+	saved   bool   // there is an element for the value, even if it is empty
 	formula bool
+	array   string // the range that an array formula fills
 }
 
 // readContent reads up to the end of an element. It leaves out phonetic readings (rPh).
@@ -166,7 +229,7 @@ func readContent(next func() (xml.Token, error), element string) (c content, _ e
 	for inText, phonetic := false, false; ; {
 		token, err := next()
 		if err != nil {
-			return c, ErrDamaged
+			return c, err
 		}
 		switch t := token.(type) {
 		case xml.StartElement:
@@ -174,10 +237,20 @@ func readContent(next func() (xml.Token, error), element string) (c content, _ e
 				c.text = nil // some programs write an inline text as a value too
 			}
 			inText = t.Name.Local == "v" && c.text == nil || t.Name.Local == "t" && !phonetic
-			phonetic, c.formula = phonetic || t.Name.Local == "rPh", c.formula || t.Name.Local == "f"
+			phonetic = phonetic || t.Name.Local == "rPh"
+			c.saved = c.saved || inText
+			if t.Name.Local == "f" {
+				c.formula = true
+				if attribute(t, "t") == "array" {
+					c.array = attribute(t, "ref")
+				}
+			}
 		case xml.CharData:
 			if inText {
 				c.text = append(c.text, t...)
+			}
+			if len(c.text) > maxText {
+				return c, errLongText
 			}
 		case xml.EndElement:
 			if t.Name.Local == element {

@@ -12,14 +12,25 @@ import (
 )
 
 // workbook returns a file with one sheet. Its style 1 has the format, a code or a built-in number.
-func workbook(properties, format, sheet string) []byte {
+func workbook(properties, format, sheet string) []byte { return pack(parts(properties, format, sheet)) }
+
+func pack(parts map[string]string) []byte {
+	var file bytes.Buffer
+	archive := zip.NewWriter(&file)
+	for name, text := range parts {
+		w, _ := archive.CreateHeader(&zip.FileHeader{Name: name})
+		io.WriteString(w, text)
+	}
+	archive.Close()
+	return file.Bytes()
+}
+
+func parts(properties, format, sheet string) map[string]string {
 	custom, id := `<numFmts><numFmt numFmtId="164" formatCode="`+html.EscapeString(format)+`"/></numFmts>`, "164"
 	if number, builtin := strings.CutPrefix(format, "builtin "); builtin {
 		custom, id = "", number
 	}
-	var file bytes.Buffer
-	archive := zip.NewWriter(&file)
-	for name, text := range map[string]string{
+	return map[string]string{
 		"_rels/.rels":     `<Relationships><Relationship Id="a" Type="x/officeDocument" Target="/xl/Book.xml"/></Relationships>`,
 		"xl/Book.xml":     `<x:workbook xmlns:x="x" xmlns:r="r"><x:workbookPr ` + properties + `/><x:sheets><x:sheet name="S" r:id="s"/></x:sheets></x:workbook>`,
 		"xl/styles.xml":   `<styleSheet>` + custom + `<cellXfs><xf numFmtId="0"/><xf numFmtId="` + id + `"/></cellXfs></styleSheet>`,
@@ -28,17 +39,12 @@ func workbook(properties, format, sheet string) []byte {
 		"xl/_rels/Book.xml.rels": `<Relationships><Relationship Id="s" Type="x/worksheet" Target="sheets/1.xml"/></Relationships>`,
 		"xl/sharedStrings.xml": `<sst><si><r><t>Jo </t></r>
 			<r><rPr><b/></rPr><t>Lind</t></r></si><si><t>田中</t><rPh><t>タナカ</t></rPh></si><si><t>_x005F_x0041__xD83D__xDE00_</t></si></sst>`,
-	} {
-		w, _ := archive.Create(name)
-		io.WriteString(w, text)
 	}
-	archive.Close()
-	return file.Bytes()
 }
 
 // read returns the rows of a file as "line:cell|cell", with faults in place of their cells.
 func read(file []byte) string {
-	book, err := Open(bytes.NewReader(file))
+	book, err := Open(bytes.NewReader(file), "")
 	if err != nil {
 		return err.Error()
 	}
@@ -100,7 +106,7 @@ func TestKindSaysWhetherTheTextFollowsTheFormat(t *testing.T) {
 		PartialDate: {"d-mmm", "mm/yyyy", "yyyy", "builtin 17"},
 	} {
 		for _, format := range formats {
-			book, err := Open(bytes.NewReader(workbook("", format, "")))
+			book, err := Open(bytes.NewReader(workbook("", format, "")), "")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -122,6 +128,31 @@ func TestNonNumericCellsIgnoreTheirNumberFormat(t *testing.T) {
 	}
 }
 
+func TestAFormulaWithoutASavedResultIsAFault(t *testing.T) {
+	const byExcel, byLibrary, manual = `calcId="1"`, `fullCalcOnLoad="1"`, `calcMode="manual" calcOnSave="0"`
+	for _, c := range [][3]string{
+		{byLibrary, `<c><f>X</f><v>0</v></c>`, faultNoResult},        // XlsxWriter
+		{manual, `<c><f>X</f><v>0</v></c>`, faultNoResult},           // XlsxWriter
+		{byLibrary, `<c t="str"><f>X</f><v></v></c>`, faultNoResult}, // XlsxWriter
+		{byLibrary, `<c><f>X</f><v/></c>`, faultNoResult},            // openpyxl
+		{byExcel, `<c t="str"><f>X</f></c>`, faultNoResult},          // openxlsx
+		{byLibrary, `<c t="str"><f>X</f><v>Ada</v></c>`, "Ada"},
+		{byLibrary, `<c><v>0</v></c>`, "0"},
+		{byExcel, `<c><f>X</f><v>0</v></c>`, "0"},
+		{byExcel, `<c t="str"><f>X</f><v></v></c><c><v>1</v></c>`, "|1"},
+		{
+			byLibrary, `<c><f t="array" ref="A1:B2">X</f><v>0</v></c></row><row><c><v>0</v></c></row><row><c><v>0</v></c>`,
+			strings.ReplaceAll("F|F 2:F|F 3:0", "F", faultNoResult),
+		},
+	} {
+		p := parts("", "0", "<row>"+c[1]+"</row>")
+		p["xl/Book.xml"] = strings.Replace(p["xl/Book.xml"], "</x:sheets>", "</x:sheets><x:calcPr "+c[0]+"/>", 1)
+		if got := read(pack(p)); got != "1:"+c[2] {
+			t.Errorf("%s with %s: got %q, want %q", c[1], c[0], got, c[2])
+		}
+	}
+}
+
 const mergedSheet = `<sheetData><row r="2"><c r="A2"><v>1</v></c><c r="C2"><v>9</v></c></row><row><c><v>2</v></c></row>
 	<row r="4"><c r="A4" s="1"/></row><row r="7"><c r="B7"><v>3</v></c></row></sheetData><mergeCells><mergeCell ref="C2:D4"/></mergeCells>`
 
@@ -136,6 +167,45 @@ func TestDamagedSheetGivesNoRow(t *testing.T) {
 		if got := read(workbook("", "0", sheet)); got != ErrDamaged.Error() {
 			t.Errorf("got %q", got)
 		}
+	}
+}
+
+func TestAWorkbookOverALimitGivesNoRow(t *testing.T) {
+	const person = "<row><c><v>1</v></c></row>"
+	run := "<r><t>" + strings.Repeat("x", maxText/2) + "</t></r>"
+	for _, c := range []struct {
+		format, filler string
+		want           error
+	}{
+		{"0", strings.Repeat("<a>", maxDepth), errDeep},
+		{"0", strings.Repeat(" ", 2*maxText), errLongText},
+		{"0", "<row><c><is>" + run + run + run + "</is></c></row>", errLongText},
+		{"0", "<a" + strings.Repeat(` b=""`, maxAttributes+1) + "/>", errSettings},
+		{"0", strings.Repeat(`<row><c r="XFD2"><v>1</v></c></row>`, maxCells/maxColumns+1), errCells},
+		{"0", strings.Repeat("<row/>", maxCells/maxColumns) + `<mergeCell ref="XFD1:XFD99999"/>`, errCells},
+		{strings.Repeat("0", maxFormat+1), "", errSettings},
+	} {
+		if got := read(workbook("", c.format, person+c.filler)); got != c.want.Error() {
+			t.Errorf("%.40s: got %.80q, want %q", c.filler, got, c.want)
+		}
+	}
+}
+
+func TestOnlyTheTextsThatASheetUsesAreKept(t *testing.T) {
+	book, err := Open(bytes.NewReader(workbook("", "0", `<row><c t="s"><v>1</v></c></row>`)), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if string(book.texts.all) != "田中" || len(book.texts.ends) != 2 {
+		t.Errorf("got %q and %v", book.texts.all, book.texts.ends)
+	}
+}
+
+func TestARepeatedTextCannotMakeARowOfAnySize(t *testing.T) {
+	p := parts("", "0", "<row>"+strings.Repeat(`<c t="s"><v>0</v></c>`, 3)+"</row>")
+	p["xl/sharedStrings.xml"] = "<sst><si><t>" + strings.Repeat("x", maxText/2) + "</t></si></sst>"
+	if got := read(pack(p)); !strings.HasSuffix(got, "x|"+faultLongRow) {
+		t.Errorf("got %d bytes", len(got))
 	}
 }
 
