@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"cloakroom"
@@ -24,6 +25,8 @@ type Config struct {
 	Query   client.Query
 	JSON    []string // the fields of type json
 	NDJSON  bool     // instead of CSV
+	// SkipWithheld leaves out the fields that the grant or the purpose withholds. Otherwise they fail the export.
+	SkipWithheld bool
 	// LeftJoin keeps every row and column of the list, and adds the fields. Do not call [List.Peek] before [Run] then.
 	LeftJoin bool
 
@@ -37,6 +40,11 @@ type Summary struct {
 	Missing  int `json:"missing"` // erased, expired, unknown, or outside the grant
 }
 
+func withheldError(fields []string) error {
+	return fmt.Errorf("your grant or purpose withholds %s: name only other fields with --field, or use another token or --purpose",
+		strings.Join(fields, ", "))
+}
+
 // Run writes the people of the list to out, in the order of the list. It stops
 // at the first page that the cluster cannot answer in full.
 func Run(ctx context.Context, cfg Config, list *List, out io.Writer) (Summary, error) {
@@ -47,7 +55,8 @@ func Run(ctx context.Context, cfg Config, list *List, out io.Writer) (Summary, e
 	}
 	list.allowBlank, list.keepCells = true, cfg.LeftJoin
 	paced := pacer{cfg: &cfg, size: cloakroom.MaxResolveIDs}
-	for text := format.header(); ; text = text[:0] {
+	var text []byte
+	for first := true; ; first = false {
 		people, err := list.Peek(cloakroom.MaxResolveIDs)
 		if err != nil {
 			return summary, err
@@ -70,6 +79,14 @@ func Run(ctx context.Context, cfg Config, list *List, out io.Writer) (Summary, e
 		}
 		if n := len(got.Unavailable); n > 0 {
 			return summary, fmt.Errorf("resolve %d people: %w", n, cloakroom.ErrUnavailable)
+		}
+		if len(got.Withheld) > 0 && !(first && cfg.SkipWithheld) { // only the first page can still change the header
+			return summary, withheldError(got.Withheld)
+		}
+		text = text[:0]
+		if first {
+			format.leaveOut(got.Withheld)
+			text = format.header()
 		}
 		before, done := summary, rowOf[resolved]
 		for _, p := range people[:done] {

@@ -46,6 +46,13 @@ func unusedName(name string, columns []string) string {
 	return name
 }
 
+// leaveOut removes fields from the query and their columns from the output.
+func (f *format) leaveOut(fields []string) {
+	isLeftOut := func(name string) bool { return slices.Contains(fields, name) }
+	f.columns = slices.DeleteFunc(f.columns, isLeftOut)
+	f.Query.Fields = slices.DeleteFunc(slices.Clone(f.Query.Fields), isLeftOut)
+}
+
 func (f *format) header() (text []byte) {
 	if f.NDJSON {
 		return nil
@@ -63,6 +70,12 @@ func (f *format) appendPerson(text []byte, key string, id cloakroom.Pseudonym, f
 
 // noFormula matches cells of the list that must not get an apostrophe: a negative amount, a database's null, and text that has one already.
 var noFormula = regexp.MustCompile(`^(-\d[\d.,]*$|NULL$|\\N$|')`)
+
+// keepsItsStart reports whether a cell of the list gets no apostrophe. With another separator than the comma, the first cell
+// runs on into the next ones, so that a negative amount there begins a formula.
+func keepsItsStart(cell string, column int) bool {
+	return noFormula.MatchString(cell) && (column > 0 || cell[0] != '-')
+}
 
 // appendRow appends cells of the list, and then the fields.
 func (f *format) appendRow(text []byte, cells []string, fields client.Fields) []byte {
@@ -82,8 +95,8 @@ func (f *format) appendRow(text []byte, cells []string, fields client.Fields) []
 		case f.NDJSON:
 		case !has:
 			text = append(text, ',')
-		case f.LeftJoin && i < len(cells) && noFormula.MatchString(cells[i]):
-			text = append(rows.AppendCell(text, []byte(cells[i])), ',')
+		case f.LeftJoin && i < len(cells) && keepsItsStart(cells[i], i):
+			text = append(rows.AppendCell(text, rows.GuardFormulas([]byte(cells[i]))), ',')
 		case i >= len(cells) && slices.Contains(f.JSON, name):
 			text = appendCell(text, appendJSON(nil, value))
 		default:
@@ -107,5 +120,5 @@ func appendCell(text, cell []byte) []byte {
 	if rows.NeedsApostrophe(cell) {
 		cell = append([]byte("'"), cell...)
 	}
-	return append(rows.AppendCell(text, cell), ',')
+	return append(rows.AppendCell(text, rows.GuardFormulas(cell)), ',')
 }

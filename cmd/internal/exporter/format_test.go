@@ -2,6 +2,7 @@ package exporter
 
 import (
 	"bytes"
+	"regexp"
 	"testing"
 
 	"cloakroom"
@@ -13,19 +14,50 @@ func TestTextLikeNullOrAFormulaIsEscapedAndImportsUnchanged(t *testing.T) {
 	f := newFormat(&Config{Query: client.Query{Fields: []string{"name"}}}, "")
 	for _, name := range []string{"NULL", "'NULL", "#N/A", `\N`, "1E+10", "＝1+1", "'=1"} {
 		text := f.appendPerson(f.header(), "", cloakroom.Pseudonym{0xab}, client.Fields{"name": client.Text(name)})
-		file, err := rows.Open(bytes.NewReader(text), rows.Config{Fields: f.Query.Fields, JSON: []bool{false}, Key: rows.PseudonymColumn})
-		if err != nil {
-			t.Fatal(err)
-		}
-		same := false
-		file.Preview(func(row *rows.Row) bool {
-			same = len(row.Cells) == 1 && string(row.Cells[0].Value) == name
-			return true
-		})
-		if !same || !bytes.Contains(text, []byte(",'"+name)) {
+		if importedName(t, text) != name || !bytes.Contains(text, []byte(",'"+name)) {
 			t.Errorf("%s has no apostrophe or does not come back", name)
 		}
 	}
+}
+
+// A spreadsheet that splits at another separator than the comma sees no quoted cells, and so also splits inside them.
+func TestNoSeparatorMakesAFormulaOfAValue(t *testing.T) {
+	formula := regexp.MustCompile(`[;|\t\r\n][ "]*[-=+@＝]`)
+	f := newFormat(&Config{Query: client.Query{Fields: []string{"name"}}}, "")
+	for _, name := range []string{"a;=1+1;b", "=a; +1", `a;"=1"`, "a|@b", "a\n- b\n- c", "a;＝1", "a;'=1", "=a;'=1;=2", "a;;=1", "a;b-c"} {
+		text := f.appendPerson(f.header(), "", cloakroom.Pseudonym{0xab}, client.Fields{"name": client.Text(name)})
+		if got := importedName(t, text); formula.Match(text) || got != name {
+			t.Errorf("%q is exported as %q, and imported as %q", name, text, got)
+		}
+	}
+	join := newJoinFormat(&Config{LeftJoin: true}, []string{"a", "b"})
+	if text := join.appendRow([]byte("\n"), []string{"-1", "'a\t=1"}, nil); formula.Match(text) {
+		t.Errorf("the list's cells are exported as %q", text)
+	}
+}
+
+func TestOlderExportsKeepAnApostropheInsideAValue(t *testing.T) {
+	for cell, want := range map[string]string{`"a;'=1"`: "a;'=1", `"'=a;'=1"`: "=a;'=1", `"a;=1"`: "a;=1"} {
+		if got := importedName(t, []byte("pseudonym,name\n"+ada+","+cell+"\n")); got != want {
+			t.Errorf("%s is imported as %q", cell, got)
+		}
+	}
+}
+
+// importedName returns the value that import reads from an export of one person.
+func importedName(t *testing.T, export []byte) (name string) {
+	t.Helper()
+	file, err := rows.Open(bytes.NewReader(export), rows.Config{Fields: []string{"name"}, JSON: []bool{false}, Key: rows.PseudonymColumn})
+	if err != nil {
+		t.Fatal(err)
+	}
+	file.Preview(func(row *rows.Row) bool {
+		if len(row.Cells) == 1 {
+			name = string(row.Cells[0].Value)
+		}
+		return true
+	})
+	return name
 }
 
 // Escapes would make a json value longer than its field allows.

@@ -26,6 +26,9 @@ var (
 // setCell puts a cell into a slot. It strips the apostrophe or ="…" that kept the cell a text in a
 // spreadsheet, and marks values that a program has damaged as bad.
 func (t *table) setCell(s *slot, cell []byte) {
+	if t.export {
+		cell = unguardFormulas(cell)
+	}
 	cell = trim(cell)
 	s.isText = false
 	switch n := len(cell); {
@@ -93,7 +96,7 @@ func Rounded(text []byte) bool {
 func NeedsApostrophe(text []byte) bool {
 	text = bytes.TrimLeftFunc(text, func(r rune) bool { return r == '\'' || unicode.IsSpace(r) })
 	first, _ := utf8.DecodeRune(text)
-	return strings.ContainsRune("=+-@＝＋－＠", first) || string(text) == `\N` || nullWord(text) || isCellError(text) || Rounded(text)
+	return strings.ContainsRune(formulaSigns, first) || string(text) == `\N` || nullWord(text) || isCellError(text) || Rounded(text)
 }
 
 // allMarked reports whether every filled text cell below the header begins with

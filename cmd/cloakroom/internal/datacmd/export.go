@@ -54,10 +54,14 @@ Without --purpose, an objection to any purpose leaves a person out. Such an expo
 still written, but the exit code is 1 if anybody is missing from it.
 
 With --left-join, the output has every row and column of the input, and then the
-fields. They are empty for the people who would be left out.
+fields. They are empty for the people who would be left out. A column of the input
+that has a field's name gets key_ in front.
 
-In CSV, a value that begins with =, +, - or @ gets an apostrophe in front, so that
-a spreadsheet keeps it as text. Import removes it again.
+A field that your grant or purpose withholds fails the export if --field names it, and
+is otherwise left out.
+
+In CSV, an apostrophe keeps a spreadsheet from taking a value, or a part of it, for a
+formula. Import removes it again. Programs get unchanged values from NDJSON.
 
 Sealed fields need --private-key FIELD=FILE. A value that cannot be opened is written
 as {"error":…}, and the exit code is 1. For slow fields, give --addr several nodes.`,
@@ -72,7 +76,7 @@ as {"error":…}, and the exit code is 1. For slow fields, give --addr several n
 	flags.StringVar(&f.out, "out", "", "new file, created with mode 0600; standard output if not given")
 	flags.StringVar(&f.format, "format", "", "csv or ndjson; taken from the name of --out if not given")
 	flags.BoolVar(&f.leftJoin, "left-join", false, "keep every row and column of the input, and add the fields")
-	flags.BoolVar(&f.bom, "bom", false, "begin CSV with a byte order mark, which Excel needs to recognise UTF-8")
+	flags.BoolVar(&f.bom, "bom", false, "begin CSV with the byte order mark that Excel needs; a file *.csv always has it")
 	flags.DurationVar(&f.maxWait, "max-wait", 5*time.Minute, "the longest single wait for room in the budget; the export fails if it would have to wait longer")
 	return env.JSONFlag(c)
 }
@@ -93,8 +97,12 @@ func (f *exportFlags) check() error {
 	case f.bom && f.format != "csv":
 		return cli.Usagef("--bom is only for CSV")
 	}
+	f.bom = f.bom || f.format == "csv" && needsMark(f.out)
 	return nil
 }
+
+// needsMark reports whether a file for people begins with a byte order mark. Without one, Excel does not read it as UTF-8.
+func needsMark(path string) bool { return strings.EqualFold(filepath.Ext(path), ".csv") }
 
 func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path string, f *exportFlags) error {
 	if err := f.check(); err != nil {
@@ -160,13 +168,15 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 		return err
 	})
 	summary.Ciphertext, summary.Unopened = closed.noted, closed.failed
-	warnOfWithheld(notes, summary.Withheld)
+	if err == nil && len(summary.Withheld) > 0 {
+		fmt.Fprintf(notes, "Left out, because your grant or purpose withholds them: %s.\n", cli.Printable(strings.Join(summary.Withheld, ", ")))
+	}
 	summary.Masked = summary.signs.masked()
 	if summary.Masked {
 		fmt.Fprintln(notes, "warning: the export has masked values. Importing it can lose the true ones.")
 	}
 	if err == nil && summary.Exported > 0 && len(empty) > 0 {
-		fmt.Fprintf(notes, "warning: empty for everybody: %s. Either nobody has a value, or your grant or purpose does not cover the field.\n", strings.Join(slices.Sorted(maps.Keys(empty)), ", "))
+		fmt.Fprintf(notes, "warning: empty for everybody: %s.\n", strings.Join(slices.Sorted(maps.Keys(empty)), ", "))
 	}
 	for _, warning := range list.Warnings() {
 		fmt.Fprintln(notes, "warning:", warning)
@@ -239,11 +249,15 @@ func watchExport(r *resolver, list *exporter.List, closed *unopened, empty map[s
 		if err := s.signs.settle(ctx, r, ids[:min(n, 1)], q); err != nil {
 			return nil, n, err
 		}
-		s.Withheld = slices.Compact(slices.Sorted(slices.Values(append(s.Withheld, got.Withheld...))))
+		got.Withheld, err = allWithheld(ctx, r, ids[:min(n, 1)], q, got.Withheld)
+		if err != nil {
+			return nil, n, err
+		}
+		s.Withheld = append(s.Withheld, got.Withheld...)
 		for _, id := range ids[:n] {
 			closed.check(id, got.Subjects[id])
 			for name := range empty {
-				if _, has := got.Subjects[id][name]; has || slices.Contains(s.Withheld, name) {
+				if _, has := got.Subjects[id][name]; has {
 					delete(empty, name)
 				}
 			}
@@ -258,10 +272,26 @@ func watchExport(r *resolver, list *exporter.List, closed *unopened, empty map[s
 	}
 }
 
+// allWithheld completes and sorts an answer's list of withheld fields. A node cuts a long list, and ends it with "*". So this
+// asks for one person's other fields until the list is whole.
+func allWithheld(ctx context.Context, r *resolver, person []cloakroom.Pseudonym, q client.Query, names []string) ([]string, error) {
+	isCut := func(name string) bool { return name == "*" }
+	for slices.ContainsFunc(names, isCut) {
+		names = slices.DeleteFunc(names, isCut)
+		q.Fields = slices.DeleteFunc(slices.Clone(q.Fields), func(name string) bool { return slices.Contains(names, name) })
+		got, _, err := r.resolvePrefix(ctx, person, q)
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, got.Withheld...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names))), nil
+}
+
 // config builds the exporter's configuration. It checks --field against the schema, if the grant
 // allows reading the schema.
 func (f *exportFlags) config(schema []client.SchemaField) (exporter.Config, error) {
-	cfg := exporter.Config{Query: f.query, NDJSON: f.format == "ndjson", LeftJoin: f.leftJoin}
+	cfg := exporter.Config{Query: f.query, NDJSON: f.format == "ndjson", LeftJoin: f.leftJoin, SkipWithheld: len(f.query.Fields) == 0}
 	cfg.Query.Fields, cfg.Query.Level = nil, cloakroom.Linearizable // so that people imported a moment ago are included
 	if schema == nil && len(f.query.Fields) == 0 {
 		return cfg, cli.Usagef("this token may not read the schema: name the fields with --field")

@@ -16,6 +16,7 @@ import (
 
 	"cloakroom/cmd/internal/importer"
 	"cloakroom/cmd/internal/rows"
+	"cloakroom/internal/charset"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/wholefile"
 )
@@ -89,6 +90,11 @@ func newRejects(path string) (*rejects, error) {
 	var err error
 	if r.file, err = wholefile.Overwrite(path, 0o600); err != nil {
 		return nil, fmt.Errorf("--rejects: %w", err)
+	}
+	if needsMark(path) {
+		if _, err = io.WriteString(r.file, charset.Mark); err != nil {
+			return r, err
+		}
 	}
 	r.lines = bufio.NewWriter(cli.Escape(r.file))
 	_, err = r.lines.WriteString("line,column,reason\n")
