@@ -17,7 +17,6 @@ require (
 	github.com/getkin/kin-openapi v0.152.0 // tests hold the server to its OpenAPI file
 	github.com/go-jose/go-jose/v4 v4.1.9 // nodes verify the JWTs of workloads; the gateway signs ID tokens, and encrypts cookies and codes
 	github.com/go-json-experiment/json v0.0.0-20260820222146-c27c302e5fc3 // strict JSON: a schema, lines of an import, and what our own scanner is tested against
-	github.com/goccy/go-yaml v1.19.2 // configuration and schema files, with the lines of their faults; yaml/v3 refuses some released ones, such as { file: a?b }
 	github.com/hashicorp/go-hclog v1.6.3 // the logger interface that raft asks for
 	github.com/hashicorp/memberlist v0.7.0 // gossip: which nodes others still hear
 	github.com/hashicorp/raft v1.8.0 // consensus among the replicas of a shard
@@ -30,7 +29,7 @@ require (
 	github.com/spf13/pflag v1.0.9 // the flags of cobra, whose values and errors the command adjusts
 	github.com/vbauerster/mpb/v8 v8.12.0 // the progress bar of an import
 	go.uber.org/goleak v1.3.0 // tests fail when a goroutine is left behind
-	go.yaml.in/yaml/v3 v3.0.5 // the file of a gateway, and edits to that of a node; goccy/go-yaml misreads { addresses: [http://host:8200] }
+	go.yaml.in/yaml/v3 v3.0.5 // node.yaml, gateway.yaml and schema files, with their lines and comments
 	golang.org/x/crypto v0.58.0 // XChaCha20-Poly1305, for the log of the directory; Argon2id and scrypt, for slow fields
 	golang.org/x/crypto/x509roots/fallback v0.0.0-20261222204925-9fdfd382df7f // public CAs, with which a node fetches the keys of a platform if its machine has none
 	golang.org/x/mod v0.41.0 // tests hold the tree to the rules by which the go command fetches modules
@@ -39,7 +38,7 @@ require (
 	golang.org/x/sys v0.49.0 // memfd_secret, mlock, madvise and prctl
 	golang.org/x/term v0.47.0 // whether a stream is a terminal
 	golang.org/x/text v0.43.0 // files in encodings other than UTF-8, and Unicode's decompositions for search
-	golang.org/x/time v0.16.0 // the rate of a sender of mail
+	golang.org/x/time v0.16.0 // the rates of a sender of mail, and of a browser grant
 	pgregory.net/rapid v1.3.0 // property tests that shrink what fails
 )
 

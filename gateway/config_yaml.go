@@ -1,19 +1,16 @@
 package gateway
 
 import (
-	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
-	"io"
 	"reflect"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
-	"cloakroom/internal/charset"
 	"cloakroom/internal/nodefile"
+	"cloakroom/internal/yamlfile"
 )
 
 // document collects the faults of a file by key, as in "providers[0].issuer", and knows the line of each key.
@@ -26,17 +23,12 @@ type document struct {
 // parse fills in the struct that target points to, by the tags `key`. A string gets the text as it is written, so 0123
 // stays 0123. A slice also takes one item without a list, and a struct with a field Word also takes a plain value.
 func (d *document) parse(text []byte, target any) {
-	var root yaml.Node
-	decoder := yaml.NewDecoder(bytes.NewReader(charset.Decode(text)))
-	if err := decoder.Decode(&root); errors.Is(err, io.EOF) {
+	parsed, err := yamlfile.Parse(text)
+	if err != nil {
+		d.faults = append(d.faults, nodefile.Fault{Line: err.Line, Text: err.Text})
 		return
-	} else if err != nil {
-		d.fault("", "this is not YAML: %s", strings.NewReplacer("yaml: line", "at or after line", "yaml: ", "").Replace(err.Error())) // it names the start of the block
-	} else if !errors.Is(decoder.Decode(new(yaml.Node)), io.EOF) {
-		d.fault("", "a second document: want one")
-	} else {
-		d.decode("", root.Content[0], reflect.ValueOf(target).Elem())
 	}
+	d.decode("", parsed.Content[0], reflect.ValueOf(target).Elem())
 }
 
 func (d *document) decode(key string, node *yaml.Node, target reflect.Value) {
@@ -44,9 +36,7 @@ func (d *document) decode(key string, node *yaml.Node, target reflect.Value) {
 	case kind == reflect.Pointer:
 		target.Set(reflect.New(target.Type().Elem()))
 		d.decode(key, node, target.Elem())
-	case node.Kind == yaml.AliasNode || node.Style&yaml.TaggedStyle != 0:
-		d.fault(key, "want a plain value, without aliases and tags")
-	case node.Tag == "!!null":
+	case yamlfile.IsNull(node):
 	case kind == reflect.Slice:
 		items := []*yaml.Node{node}
 		if node.Kind == yaml.SequenceNode {

@@ -7,27 +7,26 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v3"
+
+	"cloakroom/internal/yamlfile"
 )
 
-// envTag marks a value in which ${NAME} stands for an environment variable. Without
+// EnvTag marks a value in which ${NAME} stands for an environment variable. Without
 // the tag a value is taken literally, because a path may contain such text.
-const envTag = "!env"
+const EnvTag = "!env"
 
 var variable = regexp.MustCompile(`\$\{[A-Za-z_][A-Za-z0-9_]*\}`)
 
 // valueText returns the text of a value. With the tag !env it replaces the variables. A variable's
 // content is not parsed as YAML, and not searched for further variables.
-func valueText(node ast.Node) (text string, err error) {
-	tag, tagged := node.(*ast.TagNode)
-	if tagged && tag.Start.Value == envTag {
-		node = tag.Value
-	}
-	text, plain := scalar(node)
-	if !plain {
+func valueText(node *yaml.Node) (text string, err error) {
+	isBlock := node.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 // its last line break would become part of a path
+	if node.Kind != yaml.ScalarNode || yamlfile.IsNull(node) || isBlock {
 		return "", errWant
 	}
-	if !tagged {
+	text = node.Value
+	if node.Tag != EnvTag {
 		return text, nil
 	}
 	if n := len(variable.FindAllStringIndex(text, -1)); n == 0 || n != strings.Count(text, "$") {

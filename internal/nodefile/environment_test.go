@@ -39,7 +39,7 @@ func TestBadEnvTagsAndAPINamesAreRejectedWithoutQuotingVariables(t *testing.T) {
 		`log: { level: !env WRONG }`:             "as ${NAME}",
 		`log: { level: !env "$WRONG" }`:          "as ${NAME}",
 		`log: { level: !env "${EMPTY:-info}" }`:  "as ${NAME}",
-		`log: { level: !env [a] }`:               "want debug",
+		`log: { level: !env [a] }`:               "line 5: this tag is not supported",
 		"log:\n  level: !env":                    "log.level",
 		`api: { names: a }`:                      "without `api.tls: internal`",
 		`api: { tls: internal, names: "a:8200"}`: "without ports",

@@ -137,8 +137,7 @@ func Parse(path string, text []byte) (*File, error) {
 	for _, s := range settings(f) {
 		p.add(&s)
 	}
-	text = charset.Decode(text)
-	f.Warnings = hints(string(text))
+	f.Warnings = hints(string(charset.Decode(text)))
 	if p.document(text) {
 		p.defaultZone()
 		p.check()

@@ -7,9 +7,9 @@ import (
 )
 
 var (
-	commentOrEnvValue = regexp.MustCompile(`(?m)(^|[ \t])#.*|` + envTag + `\s+("[^"]*"|'[^']*'|[^\s#]\S*)`)
+	commentOrEnvValue = regexp.MustCompile(`(?m)(^|[ \t])#.*|` + EnvTag + `\s+("[^"]*"|'[^']*'|[^\s#]\S*)`)
 	// envBlock matches a line that ends with an unquoted value. Lines that are indented further continue it.
-	envBlock = regexp.MustCompile(`^ *([\w.]+: +)?` + envTag + `(\s*| +[^"' ]([^:]|:\S)*)$`)
+	envBlock = regexp.MustCompile(`^ *([\w.]+: +)?` + EnvTag + `(\s*| +[^"' ]([^:]|:\S)*)$`)
 )
 
 const homeHint = `~ does not stand for a home folder here: write the whole path, or !env "${HOME}/…"`
@@ -50,7 +50,7 @@ func (f *File) warnOfHome(key, path string) {
 func withoutVariables(text string) string {
 	strip := func(value string) string { return strings.ReplaceAll(value, "$", "") }
 	text = commentOrEnvValue.ReplaceAllStringFunc(text, func(found string) string {
-		if strings.HasPrefix(found, envTag) {
+		if strings.HasPrefix(found, EnvTag) {
 			return strip(found)
 		}
 		return ""

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rogpeppe/go-internal/txtar"
+
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/test/golden"
 )
@@ -94,6 +96,28 @@ log: { level: warn, format: json }
 	}
 }
 
+func TestBooleansMayHaveCapitals(t *testing.T) {
+	f := parse(t, minimal+"api: { keep_connections: True }\naudit: { stdout: TRUE, each_request: False }")
+	if !f.API.KeepConnections || !f.Audit.Stdout || f.Audit.EachRequest {
+		t.Errorf("got %+v, %+v", f.API, f.Audit)
+	}
+}
+
+func TestFilesThatReleasesWroteOrShowedStillOpen(t *testing.T) {
+	for _, name := range []string{"NODE_NAME", "POD_NAME", "POD_NAMESPACE"} {
+		t.Setenv(name, "n1")
+	}
+	archive, err := txtar.ParseFile("testdata/released.txtar")
+	if err != nil || len(archive.Files) == 0 {
+		t.Fatalf("no files: %v", err)
+	}
+	for _, file := range archive.Files {
+		if _, err := nodefile.Parse("node.yaml", file.Data); err != nil {
+			t.Errorf("%s: %q", file.Name, lines(err))
+		}
+	}
+}
+
 // All faults of a file come together, each with its line.
 func TestParseReportsAllErrorsTogetherWithTheirLines(t *testing.T) {
 	_, err := nodefile.Parse("n1.yaml", []byte(`node: { name: N1 }
@@ -162,13 +186,15 @@ func TestInvalidConfigFilesAreRejectedWithTheReason(t *testing.T) {
 		{rest + "operator: { listen: unix:/" + strings.Repeat("x", 200) + " }", "at most 107 bytes"},
 		{strings.Replace(rest, "n1:8202", "0.0.0.0:8202", 1), "line 3: cluster.advertise: want an address that other nodes can dial"},
 		{strings.Replace(rest, "n1:8202", "n1:0", 1), "line 3: cluster.advertise: want an address that other nodes can dial"},
-		{rest + "memory: &m { lock: auto }", "want a section with keys"},
-		{rest + "memory: { limit: !!str 4GiB }", "want a size"},
+		{rest + "memory: &m {}\nlog: *m", "line 5: aliases are not supported"},
+		{rest + "memory: { limit: !!str 4GiB }", "line 4: this tag is not supported"},
 		{rest + "memory: { lock: auto, lock: auto }", "line 4: memory.lock: is there twice"},
 		{rest + "memory: { lock: maybe }", "line 4: memory.lock: want auto, required or off"},
 		{rest + "memory: { limit: 99999999TiB }", "line 4: memory.limit: want a size"},
 		{rest + "log: { level: 3 }", "line 4: log.level: want debug, info, warn or error"},
-		{rest + "log:\n  <<: { level: info }", "line 5: log: want a plain key here"},
+		{rest + "log:\n  <<: { level: info }", "line 5: want a plain key"},
+		{rest + "audit:\n  file: |\n    a\n", "line 5: audit.file: want a path"},
+		{rest + "audit: { stdout: yes }", "line 4: audit.stdout: want true or false"},
 		{rest + "audit: { file: '' }", "line 4: audit.file: want a path"},
 		{rest + "logg: { level: info }", "line 4: logg: unknown key: did you mean log?"},
 		{rest + "recovery: { mode: none }", "line 4: recovery: is there twice"},

@@ -2,12 +2,12 @@ package nodefile
 
 import (
 	"errors"
+	"slices"
 	"strings"
-	"unicode/utf8"
 
-	"github.com/goccy/go-yaml"
-	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
+	"go.yaml.in/yaml/v3"
+
+	"cloakroom/internal/yamlfile"
 )
 
 // reader walks a YAML document, fills in a File, and collects the faults.
@@ -36,81 +36,44 @@ func (p *reader) fault(line int, key, text string) {
 
 // document reads the whole text, and reports whether it is YAML.
 func (p *reader) document(text []byte) bool {
-	tree, err := parser.ParseBytes(text, 0, parser.AllowDuplicateMapKey())
+	document, err := yamlfile.Parse(text, EnvTag)
 	if err != nil {
-		p.syntax(err)
+		p.fault(err.Line, "", err.Text)
 		return false
 	}
-	var root ast.Node
-	for _, doc := range tree.Docs {
-		if doc.Body == nil {
-			continue
-		}
-		if root != nil {
-			p.fault(lineOf(doc.Body), "", "a second document: want one")
-			return true
-		}
-		root = doc.Body
-	}
-	if root != nil {
-		p.section("", root)
-	}
+	p.section("", document.Content[0])
 	return true
 }
 
-// syntax records a YAML syntax error. It avoids the library's full message, which quotes the file.
-func (p *reader) syntax(err error) {
-	var fault yaml.Error
-	if !errors.As(err, &fault) || fault.GetToken() == nil || fault.GetToken().Position == nil {
-		p.fault(0, "", "this is not YAML")
-		return
-	}
-	p.fault(fault.GetToken().Position.Line, "", "this is not YAML: "+fault.GetMessage())
-}
-
 // section reads the keys below key, which is "" for the top level.
-func (p *reader) section(key string, node ast.Node) {
-	if _, empty := node.(*ast.NullNode); empty {
+func (p *reader) section(key string, node *yaml.Node) {
+	if node.Kind != yaml.MappingNode && !yamlfile.IsNull(node) {
+		p.fault(node.Line, key, "want a section with keys")
 		return
 	}
-	mapping, ok := node.(*ast.MappingNode)
-	if !ok {
-		p.fault(lineOf(node), key, "want a section with keys")
-		return
-	}
-	for _, entry := range mapping.Values {
-		p.entry(key, entry)
+	for pair := range slices.Chunk(node.Content, 2) {
+		p.entry(key, pair[0], pair[1])
 	}
 }
 
-func (p *reader) entry(section string, entry *ast.MappingValueNode) {
-	line := lineOf(entry.Key)
-	name, plain := scalar(entry.Key)
-	key := name
+func (p *reader) entry(section string, name, value *yaml.Node) {
+	key := name.Value
 	if section != "" {
-		key = section + "." + name
+		key = section + "." + name.Value
 	}
 	s, known := p.settings[key]
+	isSection := value.Kind == yaml.MappingNode || yamlfile.IsNull(value)
 	switch {
-	case !plain:
-		p.fault(line, section, "want a plain key here, without anchors, tags and merges")
-		return
 	case isReserved(key):
-		p.fault(line, key, "not in this version: leave it out")
-		return
-	case strings.Contains(name, ".") || !known && !p.sections[key]:
-		p.fault(line, key, "unknown key"+p.suggest(strings.ToLower(key)))
-		return
+		p.fault(name.Line, key, "not in this version: leave it out")
+	case strings.Contains(name.Value, ".") || !known && !p.sections[key]:
+		p.fault(name.Line, key, "unknown key"+p.suggest(strings.ToLower(key)))
+	case p.isDuplicate(name.Line, key):
+	case p.sections[key] && (isSection || !known):
+		p.section(key, value)
+	default:
+		p.value(name.Line, s, value)
 	}
-	if p.isDuplicate(line, key) {
-		return
-	}
-	_, mapping := entry.Value.(*ast.MappingNode)
-	if _, null := entry.Value.(*ast.NullNode); p.sections[key] && (mapping || null || !known) {
-		p.section(key, entry.Value)
-		return
-	}
-	p.value(line, s, entry.Value)
 }
 
 // isDuplicate records a fault and returns true if key was seen before. Otherwise it saves the line.
@@ -124,12 +87,8 @@ func (p *reader) isDuplicate(line int, key string) bool {
 	return false
 }
 
-func (p *reader) value(line int, s *setting, node ast.Node) {
+func (p *reader) value(line int, s *setting, node *yaml.Node) {
 	text, err := valueText(node)
-	if strings.ContainsRune(text, utf8.RuneError) { // the YAML parser turns other encodings into U+FFFD
-		p.fault(line, s.key, "is not UTF-8: save the file as UTF-8")
-		return
-	}
 	if err == nil {
 		err = s.value.set(text)
 	}
@@ -139,24 +98,6 @@ func (p *reader) value(line int, s *setting, node ast.Node) {
 	case err != nil:
 		p.fault(line, s.key, err.Error())
 	}
-}
-
-// scalar returns the text of a plain value, as written in the file.
-func scalar(node ast.Node) (string, bool) {
-	switch node := node.(type) {
-	case *ast.StringNode:
-		return node.Value, true
-	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode:
-		return node.GetToken().Value, true
-	}
-	return "", false
-}
-
-func lineOf(node ast.Node) int {
-	if token := node.GetToken(); token != nil && token.Position != nil {
-		return token.Position.Line
-	}
-	return 0
 }
 
 // Meant suggests a known key for a misspelt one: a key with the same last part, or a key that is one

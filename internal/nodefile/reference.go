@@ -25,7 +25,8 @@ const referenceHead = `# The configuration file of a node
 
 Generated from the code (` + "`go test ./internal/nodefile -update`" + `): do not edit it here.
 
-Each node has one YAML file, without anchors. Unknown and repeated keys are errors.
+Each node has one YAML file, of [limited size](limits.md#sizes) and without aliases. Unknown and repeated keys are errors.
+Inside braces, a value needs quotes if it begins with a colon, or has a question mark, a comma or a bracket.
 ` + "`cloakroom node check-config --config FILE`" + ` lists all faults with their lines. It then checks that the files and folders that ` + "`node run`" + `
 needs are usable on this machine, and changes nothing. It notes an empty data folder, and warns of a missing one, of low disk space or memory, and of what the
 [systemd unit](../operate/production.md#install) would not allow. The file holds no secret.

@@ -72,6 +72,7 @@ func choice(into *string, of ...string) value {
 
 func boolean(into *bool) value {
 	return bind(into, "true or false", func(text string) (bool, error) {
+		text = strings.ToLower(text)
 		if text != "true" && text != "false" {
 			return false, errWant
 		}
@@ -150,7 +151,7 @@ func formatDuration(d time.Duration) string {
 func size(into *int64, from, to int64) value {
 	want := "a size such as 512MiB or 4GiB, from " + sizeText(from) + " to " + sizeText(to)
 	return bind(into, want, func(text string) (int64, error) {
-		n, ok := parseSize(text)
+		n, ok := ParseSize(text)
 		if !ok || n < from || n > to {
 			return 0, errWant
 		}
@@ -160,7 +161,8 @@ func size(into *int64, from, to int64) value {
 
 var sizeUnits = [...]string{"KiB", "MiB", "GiB", "TiB"}
 
-func parseSize(text string) (int64, bool) {
+// ParseSize returns the bytes of a size such as 512MiB, and whether it is one.
+func ParseSize(text string) (int64, bool) {
 	for i, unit := range sizeUnits {
 		digits, ok := strings.CutSuffix(text, unit)
 		if !ok {
@@ -168,7 +170,9 @@ func parseSize(text string) (int64, bool) {
 		}
 		n, err := strconv.ParseInt(digits, 10, 32)
 		shift := 10 * (i + 1)
-		return n << shift, err == nil && n > 0 && n < 1<<(62-shift)
+		if err == nil && n > 0 && n < 1<<(50-shift) {
+			return n << shift, true
+		}
 	}
 	return 0, false
 }

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/goccy/go-yaml"
+	"go.yaml.in/yaml/v3"
 )
 
 type httpProbe struct {
@@ -109,7 +109,9 @@ func (k *kubelet) decode(file string, into any) {
 }
 
 func (k *kubelet) unmarshal(document string, into any) {
-	text, err := yaml.YAMLToJSON([]byte(document))
+	var tree any
+	must(k.t, yaml.Unmarshal([]byte(document), &tree))
+	text, err := json.Marshal(tree)
 	must(k.t, err)
 	must(k.t, json.Unmarshal(text, into))
 }

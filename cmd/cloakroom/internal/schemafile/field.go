@@ -7,19 +7,20 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v3"
 
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/kdf"
+	"cloakroom/internal/yamlfile"
 )
 
 // readField reads one entry of the list "fields". The server checks that its settings are consistent.
-func readField(node ast.Node) (f client.SchemaField, err error) {
-	var retention, cost ast.Node
-	err = eachMember(node, func(key string, value ast.Node) error {
+func readField(node *yaml.Node) (f client.SchemaField, err error) {
+	var retention, cost *yaml.Node
+	err = eachMember(node, func(key string, value *yaml.Node) error {
 		if key == "max_retention" {
 			retention = value // checked below, and not at all for a retired field
 			return nil
@@ -61,7 +62,7 @@ func readField(node ast.Node) (f client.SchemaField, err error) {
 	return f, nil
 }
 
-func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
+func readMember(f *client.SchemaField, key string, value *yaml.Node) (err error) {
 	text := scalar(value)
 	switch key {
 	case "name":
@@ -101,11 +102,11 @@ func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
 }
 
 // readKDF reads a key derivation. Members that are left out stay zero.
-func readKDF(node ast.Node) (k client.KDF, err error) {
-	if node.Type() != ast.MappingType {
+func readKDF(node *yaml.Node) (k client.KDF, err error) {
+	if node.Kind != yaml.MappingNode {
 		return k, errorAt(node, "kdf: want keys with values, as in {algorithm: argon2id, memory_mib: 19, passes: 2}")
 	}
-	err = eachMember(node, func(key string, value ast.Node) (err error) {
+	err = eachMember(node, func(key string, value *yaml.Node) (err error) {
 		switch text := scalar(value); key {
 		case "algorithm":
 			k.Algorithm, err = oneOf(text, kdf.Argon2id, kdf.Scrypt)
@@ -142,15 +143,14 @@ func readBool(text string) (bool, error) {
 }
 
 // readPurposes returns the purposes sorted, as the server keeps them.
-func readPurposes(value ast.Node) (purposes []string, err error) {
-	if value.Type() == ast.NullType { // a retired field has null
+func readPurposes(value *yaml.Node) (purposes []string, err error) {
+	if yamlfile.IsNull(value) { // a retired field has null
 		return nil, nil
 	}
-	list, ok := value.(*ast.SequenceNode)
-	if !ok {
+	if value.Kind != yaml.SequenceNode {
 		return nil, errors.New("want a list, such as [display, support]")
 	}
-	for _, item := range list.Values {
+	for _, item := range value.Content {
 		if !cloakroom.ValidName(scalar(item)) {
 			return nil, errors.New("want names of 1 to 64 lower-case letters, digits, _, - and ., a letter first")
 		}

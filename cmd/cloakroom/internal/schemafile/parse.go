@@ -13,19 +13,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml"
-	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
+	"go.yaml.in/yaml/v3"
 
 	"cloakroom/client"
 	"cloakroom/internal/charset"
+	"cloakroom/internal/yamlfile"
 )
 
-// Limits on a file. The YAML parser needs quadratic time for deep nesting.
-const (
-	maxBytes    = 256 << 10
-	maxBrackets = 2000
-)
+// maxBytes bounds a schema file.
+const maxBytes = 256 << 10
 
 // File holds the fields that a schema file declares, without the retired ones.
 type File struct {
@@ -37,17 +33,18 @@ type File struct {
 // retired fields, so the output of `schema show --json` is a valid file for any cluster.
 // An error names the line and the cause.
 func Parse(text []byte) (*File, error) {
-	root, err := parseYAML(charset.Decode(text))
+	root, err := parseYAML(text)
 	if err != nil {
 		return nil, err
 	}
-	var list *ast.SequenceNode
-	err = eachMember(root, func(key string, value ast.Node) error {
+	var list []*yaml.Node
+	err = eachMember(root, func(key string, value *yaml.Node) error {
 		switch key {
 		case "fields":
-			if list, _ = value.(*ast.SequenceNode); list == nil {
+			if value.Kind != yaml.SequenceNode {
 				return errors.New("want a list, in which each field starts with `- name:`")
 			}
+			list = value.Content
 		case "epoch":
 		default:
 			return errors.New("unknown key: want fields")
@@ -57,12 +54,12 @@ func Parse(text []byte) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if list == nil || len(list.Values) == 0 {
+	if len(list) == 0 {
 		return nil, errorAt(root, "the file declares no fields")
 	}
 	file := &File{lines: map[string]int{}}
 	var faults []error
-	for _, node := range list.Values {
+	for _, node := range list {
 		faults = append(faults, file.add(node))
 	}
 	if err := errors.Join(faults...); err != nil {
@@ -71,7 +68,7 @@ func Parse(text []byte) (*File, error) {
 	return file, nil
 }
 
-func (f *File) add(node ast.Node) error {
+func (f *File) add(node *yaml.Node) error {
 	field, err := readField(node)
 	if err != nil || field.Retired {
 		return err
@@ -79,37 +76,30 @@ func (f *File) add(node ast.Node) error {
 	if first, twice := f.lines[field.Name]; twice {
 		return errorAt(node, "the field %s is already declared in line %d", field.Name, first)
 	}
-	f.fields, f.lines[field.Name] = append(f.fields, field), lineOf(node)
+	f.fields, f.lines[field.Name] = append(f.fields, field), node.Line
 	return nil
 }
 
 // parseYAML returns the one document of a file. JSON is read as YAML.
-func parseYAML(text []byte) (ast.Node, error) {
-	if len(text) > maxBytes || bytes.Count(text, []byte("["))+bytes.Count(text, []byte("{")) > maxBrackets {
-		return nil, errors.New("the file is too large to be a schema")
+func parseYAML(text []byte) (*yaml.Node, error) {
+	if len(text) > maxBytes {
+		return nil, fmt.Errorf("the file is too large to be a schema: want at most %d KiB", maxBytes>>10)
 	}
+	text = charset.Decode(text)
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		text = bytes.ReplaceAll(text, []byte("\t"), []byte(" ")) // JSON allows tabs
 	}
 	if err := checkSpaces(string(text)); err != nil {
 		return nil, err
 	}
-	tree, err := parser.ParseBytes(text, 0, parser.AllowDuplicateMapKey())
-	if fault, ok := errors.AsType[yaml.Error](err); ok && fault.GetToken() != nil && fault.GetToken().Position != nil {
-		return nil, fmt.Errorf("line %d: this is not complete YAML or JSON: %s", fault.GetToken().Position.Line, fault.GetMessage())
-	} else if err != nil {
-		return nil, errors.New("this is not YAML or JSON")
+	document, err := yamlfile.Parse(text)
+	if err != nil {
+		return nil, err
 	}
-	docs := slices.DeleteFunc(tree.Docs, func(doc *ast.DocumentNode) bool {
-		return doc.Body == nil || doc.Body.Type() == ast.DirectiveType
-	})
-	switch len(docs) {
-	case 0:
+	if yamlfile.IsNull(document.Content[0]) {
 		return nil, errors.New("the file is empty: want `fields:` and a list of fields")
-	case 1:
-		return docs[0].Body, nil
 	}
-	return nil, errorAt(docs[1].Body, "a second document starts here: want one")
+	return document.Content[0], nil
 }
 
 // checkSpaces refuses characters that look like spaces, and that YAML reads as something else.
@@ -128,49 +118,34 @@ func checkSpaces(text string) error {
 }
 
 // eachMember calls read for each key of a mapping, and adds line and key to its error.
-func eachMember(node ast.Node, read func(key string, value ast.Node) error) error {
-	mapping, ok := node.(*ast.MappingNode)
-	if !ok {
+func eachMember(node *yaml.Node, read func(key string, value *yaml.Node) error) error {
+	if node.Kind != yaml.MappingNode {
 		return errorAt(node, "want keys with values, as in `fields:` or `name: email`")
 	}
 	seen := map[string]bool{}
-	for _, member := range mapping.Values {
-		key := scalar(member.Key)
-		switch member.Value.(type) {
-		case *ast.AnchorNode, *ast.AliasNode, *ast.TagNode:
-			return errorAt(member.Key, "anchors, aliases and tags are not supported: write the value out")
-		}
+	for pair := range slices.Chunk(node.Content, 2) {
+		key := pair[0].Value
 		if seen[key] {
-			return errorAt(member.Key, "%.40q is there twice: is a `-` missing before the next field?", key)
+			return errorAt(pair[0], "%.40q is there twice: is a `-` missing before the next field?", key)
 		}
 		seen[key] = true
-		if err := read(key, member.Value); err != nil {
-			return errorAt(member.Key, "%.40q: %w", key, err)
+		if err := read(key, pair[1]); err != nil {
+			return errorAt(pair[0], "%.40q: %w", key, err)
 		}
 	}
 	return nil
 }
 
 // scalar returns the text of a plain value, or "".
-func scalar(node ast.Node) string {
-	switch node := node.(type) {
-	case *ast.StringNode:
-		return strings.TrimSpace(node.Value)
-	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode:
-		return node.GetToken().Value
+func scalar(node *yaml.Node) string {
+	if yamlfile.IsNull(node) {
+		return ""
 	}
-	return ""
+	return strings.TrimSpace(node.Value)
 }
 
-func lineOf(node ast.Node) int {
-	if node == nil || node.GetToken() == nil || node.GetToken().Position == nil {
-		return 1
-	}
-	return node.GetToken().Position.Line
-}
-
-func errorAt(node ast.Node, format string, args ...any) error {
-	return fmt.Errorf("line %d: %w", lineOf(node), fmt.Errorf(format, args...))
+func errorAt(node *yaml.Node, format string, args ...any) error {
+	return fmt.Errorf("line %d: %w", node.Line, fmt.Errorf(format, args...))
 }
 
 func mustJSON(v any) json.RawMessage {

@@ -67,11 +67,12 @@ func TestAFaultNamesLineAndCause(t *testing.T) {
 		edit("  - name: email", "    name: email"):  `line 7: "name" is there twice`,
 		edit("10y", "6m"):                           "line 6: max_retention of display_name: 6m means 6 minutes: write 182d",
 		edit("10y", "3650"):                         "line 6: max_retention of display_name: want a duration",
-		edit("[support, display]", "&a [display]"):  "line 5: anchors",
+		edit("[support, display]", "*a"):            "line 5: aliases",
 		edit("[support, display]", "display, mail"): "line 5: \"purposes\": want a list",
 		edit("    max_retention: 2y\n", ""):         "line 7: the field email needs max_retention",
 		shop + "---\n" + shop:                       "second document",
-		strings.Repeat("[", 100_000):                "too large",
+		strings.Repeat("[", 100_000):                "line 1: is nested more than 16",
+		strings.Repeat("#", maxBytes+1):             "too large to be a schema: want at most 256 KiB",
 	} {
 		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

@@ -6,17 +6,20 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
 	"cloakroom/internal/charset"
+	"cloakroom/internal/nodefile"
+	"cloakroom/internal/yamlfile"
 )
 
 // editConfig returns the text of a valid configuration file with new values for keys such as "api.listen". An empty
 // value removes its key. It keeps all other keys, and the comments. It does not check the values.
 func editConfig(text []byte, values map[string]string) ([]byte, error) {
-	var document yaml.Node
-	if yaml.Unmarshal(charset.Decode(text), &document) != nil || len(document.Content) != 1 {
+	document, fault := yamlfile.Parse(text, nodefile.EnvTag)
+	if fault != nil || !utf8.Valid(charset.Decode(text)) { // a comment in another encoding would be garbled
 		return nil, errors.New("the configuration file cannot be edited automatically: change it by hand")
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
@@ -37,7 +40,7 @@ func editConfig(text []byte, values map[string]string) ([]byte, error) {
 	var out bytes.Buffer
 	encoder := yaml.NewEncoder(&out)
 	encoder.SetIndent(2)
-	err := errors.Join(encoder.Encode(&document), encoder.Close())
+	err := errors.Join(encoder.Encode(document), encoder.Close())
 	return out.Bytes(), err
 }
 

@@ -7,14 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
-	"cloakroom/internal/charset"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/wholefile"
+	"cloakroom/internal/yamlfile"
 )
 
 // maxSetupValue keeps the manifest of a backup small.
@@ -28,7 +26,9 @@ func (s *settings) setup() map[string]string {
 	}
 	var sections map[string]map[string]any
 	text, _ := nodefile.ReadText(s.folder.Config()) // the node reports a faulty file
-	_ = yaml.Unmarshal(charset.Decode(text), &sections)
+	if document, fault := yamlfile.Parse(text, nodefile.EnvTag); fault == nil {
+		_ = document.Decode(&sections)
+	}
 	for section, keys := range sections {
 		for key, value := range keys {
 			setup[section+"."+key] = fmt.Sprint(value)
