@@ -27,6 +27,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/nodecmd"
 	"cloakroom/cmd/cloakroom/internal/upcmd"
 	"cloakroom/cmd/internal/daemon"
+	"cloakroom/internal/nodefile"
 	"cloakroom/internal/people"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
@@ -316,8 +317,12 @@ func nodeConfig(env *cli.Env, opts *options, token []byte) (node.Config, error) 
 		answer := bytes.Repeat([]byte("x"), opts.ceiling)
 		cfg.Fixed = func(string, string) []byte { return answer }
 	}
-	limit, err := parseBytes(opts.memoryLimit)
-	faults := []error{err, cfg.LimitMemory(opts.memoryLock, limit)}
+	var faults []error
+	limit, isSize := nodefile.ParseSize(opts.memoryLimit)
+	if !isSize {
+		faults = append(faults, errors.New("--memory-limit: want a size such as 512MiB or 4GiB"))
+	}
+	faults = append(faults, cfg.LimitMemory(opts.memoryLock, limit))
 	if err := cfg.Principals[0].SetBudgets(opts.budgets); err != nil {
 		faults = append(faults, fmt.Errorf("--budget: %w", err))
 	}
@@ -479,19 +484,6 @@ func (opts *options) commandPrefix(url string) string {
 		return command + " --addr " + url + " dev"
 	}
 	return command + " dev"
-}
-
-// parseBytes reads a size such as 512MiB.
-func parseBytes(text string) (int64, error) {
-	for i, unit := range []string{"KiB", "MiB", "GiB"} {
-		if digits, ok := strings.CutSuffix(text, unit); ok {
-			n, err := strconv.ParseInt(digits, 10, 32)
-			if err == nil && n > 0 && n < 1<<20 {
-				return n << (10 * (i + 1)), nil
-			}
-		}
-	}
-	return 0, fmt.Errorf("--memory-limit: want a size such as 512MiB or 4GiB")
 }
 
 // newTLSConfig makes a certificate for one run of dev and writes it to caOut, so

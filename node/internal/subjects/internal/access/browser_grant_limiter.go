@@ -1,8 +1,11 @@
 package access
 
 import (
+	"cmp"
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"cloakroom"
 	"cloakroom/node/internal/api"
@@ -20,29 +23,31 @@ const (
 
 var errGrantWrites = cloakroom.Because(cloakroom.ErrRate, "the browser grant has used up its attempts: the page needs a new one")
 
-// BrowserGrantLimiter limits the requests of each browser grant, by the generic cell rate algorithm. It
-// keeps grants in a newer and an older map, and forgets a valid grant only after maxLimited others were used.
+// BrowserGrantLimiter limits the requests of each browser grant. It keeps grants in a newer and an older map, and
+// forgets a valid grant only after maxLimited others were used.
 type BrowserGrantLimiter struct {
 	mu         sync.Mutex
-	newer, old map[[16]byte]time.Duration // the uptime at which a grant has its whole burst again
-	begun      time.Duration              // uptime at which newer was started
+	newer, old map[[16]byte]*rate.Limiter
+	begun      time.Duration // uptime at which newer was started
 }
 
 func (l *BrowserGrantLimiter) Admit(grant [16]byte, cmd bool, now time.Duration) error {
-	burst, interval, refusal := time.Duration(readBurst), readInterval, cloakroom.ErrRate
+	burst, interval, refusal := readBurst, readInterval, cloakroom.ErrRate
 	if cmd {
 		burst, interval, refusal = writeBurst, writeInterval, errGrantWrites
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.newer == nil || len(l.newer) >= maxLimited || now-l.begun > api.MaxGrantTTL {
-		l.newer, l.old, l.begun = map[[16]byte]time.Duration{}, l.newer, now
+		l.newer, l.old, l.begun = map[[16]byte]*rate.Limiter{}, l.newer, now
 	}
-	full := max(l.newer[grant], l.old[grant], now)
-	l.newer[grant] = full
-	if full+interval > now+burst*interval {
+	limiter := cmp.Or(l.newer[grant], l.old[grant])
+	if limiter == nil {
+		limiter = rate.NewLimiter(rate.Every(interval), burst)
+	}
+	l.newer[grant] = limiter
+	if !limiter.AllowN(time.Time{}.Add(now), 1) {
 		return refusal
 	}
-	l.newer[grant] = full + interval
 	return nil
 }
