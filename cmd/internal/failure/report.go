@@ -119,6 +119,7 @@ var hints = []struct {
 		"erase the copy by its pseudonym in the map."},
 	{importer.ErrLost, "Nothing was imported. Check that --addr is the right cluster. After a loss, add --restore to put the people back under their pseudonyms. If they have expired, add --trust-map."},
 	{importer.ErrResaved, "Nothing was imported, because people would get a second pseudonym. Use the original files. If the similar keys really are different people, add --trust-map."},
+	{importer.ErrDoubts, "Correct the rows and import the file again, or give --key COLUMN and --out FILE to import the good rows first."},
 	{importer.ErrStrict, "Correct the row and import the file again, or leave --strict out to import the good rows."},
 	{cloakroom.ErrUnauthenticated, "Name a file with a valid token of this cluster: --token-file FILE or CLOAKROOM_TOKEN_FILE."},
 	{cloakroom.ErrPurpose, "Name a purpose that your grant covers: --purpose."},

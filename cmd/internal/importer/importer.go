@@ -104,8 +104,6 @@ type Config struct {
 	LeaveOut      func(rows.Fault)
 	// Note gets warnings about the map.
 	Note func(text string)
-	// WarnOfMask gets a warning for each column whose masks a deposit may store. The default is Note.
-	WarnOfMask func(text string)
 	// KnownMasked, if not nil, reports whether the file is a masked export, whatever its cells show. It is called
 	// at most once, when a 0 or false could replace a stored value.
 	KnownMasked func() bool
@@ -158,8 +156,7 @@ type Importer struct {
 	leftOutRows int                                 // totals and notices so far
 	slowFields  uint64                              // a bit for each position in Config.Fields
 
-	fileHasMask  func() bool // reads the file at the first call
-	warnedOfMask []int       // positions in Config.Fields
+	fileHasMask func() bool // reads the file at the first call
 
 	limit atomic.Int64 // current size limit of a body, in bytes
 	fail  context.CancelCauseFunc
@@ -204,9 +201,6 @@ func New(cfg Config) (*Importer, error) {
 	}
 	if cfg.Note == nil {
 		cfg.Note = func(string) {}
-	}
-	if cfg.WarnOfMask == nil {
-		cfg.WarnOfMask = cfg.Note
 	}
 	var faults []error
 	if cfg.Restore && cfg.Journal == nil {
@@ -277,7 +271,7 @@ func (imp *Importer) noteOutcome(err error) {
 }
 
 // Run imports the file. When ctx ends it sends nothing new, and waits for the batches in flight.
-// It returns ErrRejected or ErrStrict for bad rows, ErrUntied for refused sources, the cause of
+// It returns ErrRejected, ErrDoubts or ErrStrict for bad rows, ErrUntied for refused sources, the cause of
 // ctx if that ended, or the error that stopped the import. Without Config.Key an import is not safe to repeat, so
 // there a temporary error also has the unknown outcome of any row.
 //
@@ -344,6 +338,10 @@ func (imp *Importer) run(ctx context.Context) error {
 	}
 	if imp.cfg.Strict {
 		if err := imp.checkAllRows(ctx); err != nil {
+			return err
+		}
+	} else if imp.cfg.Key == "" {
+		if err := imp.checkDoubts(ctx); err != nil {
 			return err
 		}
 	}

@@ -66,8 +66,8 @@ func TestSimilarNewKeysAreNotMistakenForReformattedOnes(t *testing.T) {
 
 // Version 0.1.0 kept spaces and apostrophes in keys.
 func TestUntrimmedKeysInAnOldMapStillMatchTheirRows(t *testing.T) {
-	for _, key := range []string{" k ", "'k"} {
-		b, file := newFixture(t), "no,display_name\n"+key+",'Ada\n"
+	for key, name := range map[string]string{" k ": "Ada", "'k": "'Ada"} {
+		b, file := newFixture(t), "no,display_name\n"+key+","+name+"\n"
 		b.mustRun(file)
 		b.editMap("\nk,", "\n"+key+",")
 		if summary, err := b.run(t.Context(), file, "key no"); err != nil || summary.Skipped != 1 || b.readMap()[key] == "" {

@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/rand"
 	"fmt"
@@ -38,7 +37,12 @@ func (imp *Importer) addRow(row *rows.Row, unreadable *rows.Fault, b *batch) *ro
 		b.tieLater(&it)
 		return nil
 	}
-	imp.guardMasks(row, &it)
+	if row.Doubt != "" && len(row.Cells) > 0 {
+		return &rows.Fault{Line: row.Line, Reason: row.Doubt}
+	}
+	if imp.mayReplace() {
+		imp.guardStored(row, &it)
+	}
 	if fault := imp.convert(row, &it); fault != nil {
 		return fault
 	}
@@ -85,10 +89,8 @@ func (imp *Importer) seal(f *Field, value []byte, row *rows.Row, entry *item) (_
 	switch {
 	case len(f.Readers) == 0:
 		return nil, "is for a sealed field, whose readers were not given"
-	case sealed.Valid(string(value)):
+	case sealed.Valid(string(value)): // the reader lets it pass in the API's form
 		return nil, "is ciphertext: export it with the private key"
-	case bytes.HasPrefix(value, []byte(`{"error":"open field `)):
-		return nil, "stands for a value that an export could not open"
 	case imp.cfg.Context != "" && len(row.Context) == 0:
 		return nil, "cannot be sealed, because the column " + imp.cfg.Context + " is empty"
 	case imp.cfg.Context == "" && entry.id == cloakroom.Pseudonym{}:
@@ -132,9 +134,6 @@ func (imp *Importer) convert(row *rows.Row, entry *item) *rows.Fault {
 		default:
 			total += len(cell.Value)
 			continue
-		}
-		if slices.Contains(row.Masked, cell.Field) {
-			reason = reasonMask
 		}
 		cell.Value = nil
 		row.Bad = append(row.Bad, rows.Fault{Line: row.Line, Column: field.Column, Reason: reason})

@@ -73,21 +73,19 @@ func (r *objects) assignAttribute(path, element []byte, inFields bool, row *Row)
 	return a.value != nil && a.name == nil
 }
 
-// warnOfUnnamed warns of the slots that found no attribute in the list at path, if it has a value without a name.
-func (r *objects) warnOfUnnamed(path []byte) {
+// doubtUnnamed doubts the slots that found no attribute in the list at path, if it has a value without a name.
+func (r *objects) doubtUnnamed(path []byte) {
 	prefix := Fold(string(path)) + "."
 	for i, s := range r.slots {
 		if part, inside := s.partAfter(prefix); inside && r.found[i] == absent && !isPosition([]byte(part)) {
-			r.warn(s, warnUnnamed)
+			r.doubt(s, "is missing, and the list has a value without a name or type",
+				"name that value in the file, or pick it by position")
 		}
 	}
 }
 
-const warnUnnamed = "is missing, and the list has a value without a name or type, which is left out: " +
-	"name that value in the file, or pick it by position"
-
-// warnOfPosition warns of the slots that want the element of list at path, if that is an attribute.
-func (r *objects) warnOfPosition(path, element, list []byte) {
+// doubtPosition doubts the slots that want the element of list at path, if that is an attribute.
+func (r *objects) doubtPosition(path, element, list []byte) {
 	a, ok := parseAttribute(element)
 	if !ok {
 		return
@@ -97,15 +95,12 @@ func (r *objects) warnOfPosition(path, element, list []byte) {
 	}
 	prefix := Fold(string(path)) + "."
 	for _, s := range r.slots {
-		if !s.byPosition && strings.HasPrefix(s.folded+".", prefix) {
-			s.byPosition = true
-			r.warn(s, warnPosition+listOf(s.name, prefix)+".NAME")
+		if strings.HasPrefix(s.folded+".", prefix) {
+			r.doubt(s, "picks by position from named attributes, whose order can differ between people",
+				"pick by name, as in "+listOf(s.name, prefix)+".NAME"+orAsJSON)
 		}
 	}
 }
-
-const warnPosition = "picks by position from a list of named attributes, " +
-	"whose order can differ between people: pick by name, as in "
 
 // listOf returns the part of a slot's name that leads to a list. prefix is the path of an element, with a final dot.
 // The result has the user's spelling, so that no message quotes the file.

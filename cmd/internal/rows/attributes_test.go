@@ -20,36 +20,33 @@ func TestNamedAttributesArePickedByName(t *testing.T) {
 	}
 }
 
-func TestPickingANamedAttributeByPositionCausesAWarning(t *testing.T) {
-	warning := []string{"warning: line 1, column list.0.value: picks by position from a list of named attributes, " +
-		"whose order can differ between people: pick by name, as in list.NAME"}
-	for _, c := range []struct {
-		path, list string
-		notes      []string
-	}{
-		{"list.0.value", `{"Name":"Lovelace","Value":"a@x"}`, warning},
-		{"list.0.value", `{"id":1,"value":"a@x"},{"id":0,"value":"b@x"}`, warning},
-		{"list.0.value", `{"type":"work","value":"a@x"}`, nil},
-		{"list.0.value", `{"type":"home","value":"a@x"},{"type":"work","value":"b@x"}`, warning},
-		{"list.0.value", `{"value":"a@x"}`, nil},
-		{"list.0.name", `{"name":"a@x"}`, nil},
-		{"list.work", `{"type":"home","value":"b@x"},{"type":"work","value":"a@x"}`, nil},
-		{"list.360017", `{"id":360017,"value":"a@x"}`, nil},
-		{"list.1", `"b@x","a@x",{"id":1,"value":"c@x"}`, nil},
+func TestPickingANamedAttributeByPositionIsBad(t *testing.T) {
+	const (
+		bad  = "line 1, column list.0.value: picks by position…pick by name, as in list.NAME…"
+		good = "1 : 1=a@x"
+	)
+	for _, c := range []struct{ path, list, want string }{
+		{"list.0.value", `{"Name":"Lovelace","Value":"a@x"}`, bad},
+		{"list.0.value", `{"id":1,"value":"a@x"},{"id":0,"value":"b@x"}`, bad},
+		{"list.0.value", `{"type":"work","value":"a@x"}`, good},
+		{"list.0.value", `{"type":"home","value":"a@x"},{"type":"work","value":"b@x"}`, bad},
+		{"list.0.value", `{"value":"a@x"}`, good},
+		{"list.0.name", `{"name":"a@x"}`, good},
+		{"list.work", `{"type":"home","value":"b@x"},{"type":"work","value":"a@x"}`, good},
+		{"list.360017", `{"id":360017,"value":"a@x"}`, good},
+		{"list.1", `"b@x","a@x",{"id":1,"value":"c@x"}`, good},
 	} {
 		cfg := config()
 		cfg.Columns = map[string]string{"email": c.path}
-		object := `{"list":[` + c.list + "]}\n"
-		reading{c.list, object + object, "1 : 1=a@x; 2 : 1=a@x", c.notes}.check(t, cfg)
+		reading{c.list, `{"list":[` + c.list + "]}\n", c.want, nil}.check(t, cfg)
 	}
 }
 
-func TestAValueWithoutANameCausesAWarningIfTheWantedOneIsMissing(t *testing.T) {
+func TestAValueWithoutANameIsBadIfTheWantedOneIsMissing(t *testing.T) {
 	cfg := config()
 	cfg.Columns = map[string]string{"email": "list.work"}
 	const file = `{"list":[{"value":"b@x"},{"type":"work","value":"a@x"}]}
 {"list":[{"type":"home","value":"b@x"}]}
 {"list":[{"primary":true,"value":"b@x"}]}`
-	warning := "warning: line 3, column list.work: " + warnUnnamed
-	reading{"SCIM", file, "1 : 1=a@x; 2 :; 3 :", []string{warning}}.check(t, cfg)
+	reading{"SCIM", file, "1 : 1=a@x; 2 :; line 3, column list.work: is missing, and the list has…", nil}.check(t, cfg)
 }

@@ -2,7 +2,6 @@ package rows
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -13,7 +12,8 @@ import (
 // setText puts text into a slot. For \N and the texts in Config.Null it leaves the slot without a value.
 func (m *mapping) setText(s *slot, text []byte) {
 	s.value, s.raw, s.bad = text, false, ""
-	if string(text) == `\N` {
+	isLiteral := m.apiForm && s.field != ""
+	if string(text) == `\N` && !isLiteral {
 		s.value = nil
 	}
 	for _, null := range m.cfg.Null {
@@ -25,28 +25,9 @@ func (m *mapping) setText(s *slot, text []byte) {
 	if !utf8.Valid(text) || m.cfg.Encoding != nil && bytes.Contains(text, []byte("\ufffd")) {
 		s.bad = reasonNotUTF8
 	}
-	if string(s.value) == "null" && (!s.json || s.member) && !slices.Contains(m.cfg.Null, "") {
-		m.warn(s, warnNull)
+	if !isLiteral {
+		m.checkText(s)
 	}
-	if isJoined(s.value) {
-		m.warn(s, warnJoined)
-	}
-}
-
-const (
-	warnNull = "has a program's word for a missing value, in lower case, which is read as text: " +
-		"if it means no value, import with --null null, and correct the people who are stored already"
-	warnJoined = "has several values joined by ' ::: ', which are read as one: " +
-		"keep one value in each cell, and correct the people who are stored already"
-)
-
-// isJoined reports whether a trimmed text has the separator of Google Contacts. The first or last value can be empty.
-func isJoined(text []byte) bool {
-	if bytes.IndexByte(text, ':') < 0 {
-		return false
-	}
-	before, after, found := bytes.Cut(text, []byte(":::"))
-	return found && (len(before) == 0 || before[len(before)-1] == ' ') && (len(after) == 0 || after[0] == ' ')
 }
 
 // trim cuts visible and invisible space from both ends.
@@ -82,8 +63,11 @@ func (m *mapping) build(row *Row, noKey string) error {
 	}
 	for i := range m.targets {
 		t := &m.targets[i]
-		if t.masked() {
-			row.Masked = append(row.Masked, t.field)
+		standIn, reason := t.findStandIn()
+		row.Masked = row.Masked || reason == reasonMask
+		if standIn != nil && !m.apiForm {
+			row.Bad = append(row.Bad, Fault{row.Line, standIn.name, reason})
+			continue
 		}
 		var value []byte
 		switch {
@@ -98,6 +82,7 @@ func (m *mapping) build(row *Row, noKey string) error {
 			row.Cells = append(row.Cells, Cell{})
 			cell := &row.Cells[len(row.Cells)-1] // filled in place, which is faster than a copy
 			cell.Field, cell.Value, cell.Raw = t.field, value, m.cfg.JSON[t.field]
+			cell.StandIn = standIn != nil
 		}
 	}
 	return nil
@@ -159,6 +144,7 @@ func (m *mapping) jsonValue(t *template, row *Row) []byte {
 // object returns the members that have a value as a JSON object, or nil.
 func (m *mapping) object(t *target, row *Row) []byte {
 	var object []byte
+	bad := len(row.Bad)
 	for i, member := range t.members {
 		value := m.join(&t.from[i], row)
 		if len(value) == 0 {
@@ -171,7 +157,8 @@ func (m *mapping) object(t *target, row *Row) []byte {
 			object, _ = jsontext.AppendQuote(object, value)
 		}
 	}
-	if object == nil {
+	// With a pseudonym, the object replaces a stored one, which would lose the bad member.
+	if object == nil || m.cfg.KeyIsID && len(row.Bad) > bad {
 		return nil
 	}
 	object[0] = '{'

@@ -17,8 +17,6 @@ var (
 	notText = regexp.MustCompile(`^([-+]?\d[-+\d.,:/ TZ]*|(?i:true|false|null)|\\N|[\[{].*[\]}])$`)
 	// cellError matches a spreadsheet's errors in its many languages.
 	cellError = regexp.MustCompile(`^#(N/[ABD]|NV|Н/Д|[¡¿]?[\p{Lu}/0]{3,}[!?]|#{3,})$`)
-	// floated matches a whole number as pandas writes it in a column with gaps.
-	floated = regexp.MustCompile(`^\d+\.0$`)
 	// rounded matches a long number that a spreadsheet has rounded to scientific notation.
 	rounded = regexp.MustCompile(`^\d([.,]\d+)?[Ee]\+\d\d+$`)
 )
@@ -31,6 +29,7 @@ func (t *table) setCell(s *slot, cell []byte) {
 	}
 	cell = trim(cell)
 	s.isText = false
+	doubt := ""
 	switch n := len(cell); {
 	case n == 0:
 	case cell[0] == '\'' && t.export && NeedsApostrophe(cell) && !t.marked():
@@ -38,7 +37,7 @@ func (t *table) setCell(s *slot, cell []byte) {
 		s.value = trim(cell[1:])
 		return
 	case cell[0] == '\'':
-		cell, s.isText = t.unmark(s, cell)
+		cell, s.isText, doubt = t.unmark(s, cell)
 	case cell[0] == '=' && n > 2 && cell[1] == '"' && bytes.IndexByte(cell[2:], '"') == n-3:
 		cell = cell[2 : n-1]
 	}
@@ -46,13 +45,16 @@ func (t *table) setCell(s *slot, cell []byte) {
 	if len(s.value) == 0 {
 		return
 	}
-	if bytes.HasSuffix(cell, []byte(".0")) && !s.json && floated.Match(cell) {
-		t.noteFloated(s)
+	if doubt != "" {
+		t.doubt(s, doubt, "remove it"+orAsJSON)
 	}
+	t.checkFloated(s)
 	switch {
 	case s == t.key && isCellError(cell) && !slices.Contains(t.cfg.Null, ""):
 		s.bad = reasonCellError
 	case s == t.key:
+	case t.cfg.KeyIsID && s.field != "" && isCellError(cell): // whatever --null keeps, an error replaces no stored value
+		s.bad = reasonCellError + ", or name it with --null TEXT"
 	case t.cfg.Null == nil && nullWord(cell), isCellError(cell) && !slices.Contains(t.cfg.Null, ""):
 		s.bad = "is a program's word for a missing value: name it with --null TEXT, or keep it with --null ''"
 	case s.json && strings.IndexByte(`{["`, cell[0]) >= 0, s.json && !s.named:
@@ -60,15 +62,6 @@ func (t *table) setCell(s *slot, cell []byte) {
 		s.bad = "has a backslash that may be an escape of MySQL or PostgreSQL: give --backslash escape or --backslash text"
 	case Rounded(cell):
 		s.bad = "is a number that a spreadsheet has rounded: export the column as text"
-	}
-}
-
-// noteFloated warns of numbers such as 4711.0.
-func (t *table) noteFloated(s *slot) {
-	if !s.floated {
-		s.floated = true
-		t.cfg.Note("Column " + s.name + " has numbers that end in .0, which is not removed. " +
-			"If a program added that, export the column as text.")
 	}
 }
 

@@ -25,6 +25,8 @@ type Cell struct {
 	Field int    // index in Config.Fields
 	Value []byte // text, or JSON where Raw is set
 	Raw   bool
+	// StandIn says that the value looks like a mask, an export's error or ciphertext. Only the API's form lets it pass.
+	StandIn bool
 }
 
 // Row is one subject of a file.
@@ -36,7 +38,8 @@ type Row struct {
 	Context     []byte  // binds sealed values to the person
 	Cells       []Cell  // the good values; empty ones are left out
 	Bad         []Fault // the values that cannot be used
-	Masked      []int   // the fields whose value, good or bad, looks like a mask of Cloakroom
+	Doubt       string  // why the row may be no person, or ""; also set with a fault
+	Masked      bool    // a value looks like a mask of Cloakroom
 	Domain, TTL []byte  // only from JSON: raw JSON, or nil
 }
 

@@ -2,13 +2,6 @@ package rows
 
 import "strings"
 
-const (
-	warnTypeStored = `seems to have DynamoDB's types, such as {"M": …}, which are stored as part of the value: ` +
-		"convert the export to plain JSON"
-	warnOtherType = "is missing, and a value of another DynamoDB type is left out: " +
-		`name both types, as in "{zip.S}{zip.N}", or convert the export to plain JSON`
-)
-
 // isDynamoType reports whether name is one of the types in which DynamoDB wraps each value, as in {"S": "Ada"}.
 func isDynamoType(name string) bool {
 	switch name {
@@ -43,15 +36,16 @@ func dynamoType(value []byte) string {
 	return ""
 }
 
-// warnOfOtherType warns of the slots that want the value at path in a type that it does not have.
-func (r *objects) warnOfOtherType(path, value []byte) {
+// doubtOtherType doubts the slots that want the value at path in a type that it does not have.
+func (r *objects) doubtOtherType(path, value []byte) {
 	if have := dynamoType(value); have == "" || have == "NULL" {
 		return
 	}
 	prefix := Fold(string(path)) + "."
 	for _, s := range r.slots {
 		if part, inside := s.partAfter(prefix); inside && isDynamoType(strings.ToUpper(part)) {
-			r.warn(s, warnOtherType)
+			r.doubt(s, "has a value of another DynamoDB type",
+				`name both types, as in "{zip.S}{zip.N}", or convert the export to plain JSON`)
 		}
 	}
 }

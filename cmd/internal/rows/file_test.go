@@ -11,6 +11,7 @@ import (
 	"testing/iotest"
 
 	"cloakroom/internal/charset"
+	"cloakroom/internal/fieldtype"
 )
 
 // content returns the rows of a file without their lines, or why it is refused.
@@ -55,7 +56,7 @@ func TestAmbiguousInputIsReadCorrectlyOrRefusedWithAHint(t *testing.T) {
 	const top, tabs = "no,display_name,email\n", "no\tdisplay_name\temail\n"
 	for file, want := range map[string]string{
 		top + "1,'t Hart,":                     "0='t Hart",
-		top + "1,'Aziz,\n2,Bo,":                "0='Aziz",
+		top + "1,'Aziz,\n2,Bo,":                "begins with an apostrophe",
 		top + "1,''t Hart,'a@x":                "0='t Hart 1=a@x",
 		top + `1,"A \"B\", C\\",\N`:            `0=A "B", C\`,
 		top + `1,CORP\tom,`:                    `0=CORP\tom`,
@@ -147,14 +148,6 @@ func TestAPipeLongerThanThePreviewIsReadCompletely(t *testing.T) {
 	}
 }
 
-func TestWholeNumbersWithAPointAreNoted(t *testing.T) {
-	cfg, notes := config(), ""
-	cfg.Note = func(text string) { notes += text }
-	if got := content(t, "no,display_name\n1,4711.0\n2,4712.0\n", cfg); got != "1: 0=4711.0; 2: 0=4712.0" || strings.Count(notes, "display_name") != 1 {
-		t.Errorf("got %q with the notes %q", got, notes)
-	}
-}
-
 // The library excelize 2.11.1 wrote these files. The sheet People has its header in row 3, and then:
 //
 //	row  No               Display Name         Email
@@ -170,6 +163,7 @@ func TestXLSXRowsAreReadFromTheOnlyOrNamedSheetAndBadCellsReported(t *testing.T)
 		}
 		cfg := config()
 		cfg.Sheet = sheet
+		cfg.Types = []fieldtype.Type{fieldtype.Date, fieldtype.Email}
 		return content(t, string(file), cfg)
 	}
 	const people = "007: 0=1956-02-03 1=123456789012; 8: 0=1956-02-03"

@@ -13,11 +13,11 @@ import (
 const (
 	// maxFooterRows is how many records are held back as a possible footer.
 	maxFooterRows = 30
-	// maxDoubts is how many doubtful lines get a warning of their own.
-	maxDoubts = 5
 	// minFramedNotices is how many notices in a row make the lines above and below them part of the footer.
 	minFramedNotices = 3
 )
+
+const reasonNoPerson = "may be a total, a heading or a notice, and no person: remove the line" + orAsJSON
 
 // rowCount matches a footer's number of rows, as in "(2 rows affected)".
 var rowCount = regexp.MustCompile(`(?i)(\d[\d.,]*) (rows?|records?)\b`)
@@ -27,9 +27,7 @@ var rowCount = regexp.MustCompile(`(?i)(\d[\d.,]*) (rows?|records?)\b`)
 type footer struct {
 	queue     []tableRecord // read ahead, and to be returned
 	rows      int           // how many records were returned or queued
-	doubts    int           // how many lines were doubtful
 	leftOut   int           // how many totals and notices were left out
-	lastLine  int           // of the file's last record, once the end is read
 	subtotals bool          // one was left out
 }
 
@@ -55,7 +53,6 @@ func (t *table) readAhead(first *tableRecord) []tableRecord {
 	for {
 		r := t.read()
 		if r.err == io.EOF {
-			t.footer.lastLine = held[len(held)-1].line
 			return append(t.dropFooter(held), *r)
 		}
 		if t.classify(r, true) == person {
@@ -79,17 +76,16 @@ func LeftOut(source Reader) int {
 // dropFooter returns the last records of a file without their footer.
 func (t *table) dropFooter(held []tableRecord) (kept []tableRecord) {
 	inFooter := findFooter(held)
-	var lines []tableRecord
 	rows := t.footer.rows
 	for i, r := range held {
-		if inFooter[i] {
-			lines = append(lines, r)
-		} else if r.shape != subtotal {
+		if !inFooter[i] && r.shape != subtotal {
 			rows++
 		}
 	}
-	if t.checkCount(lines, rows) {
-		return t.dropSubtotals(held)
+	for i := range held {
+		if r := &held[i]; inFooter[i] && r.rejectOtherCount(rows) {
+			inFooter[i] = false
+		}
 	}
 	for start := 0; start < len(held); {
 		end := start + 1
@@ -164,21 +160,16 @@ func frameStart(held []tableRecord) int {
 	return start
 }
 
-// checkCount warns if a footer states another number of rows than the table has. It reports whether the footer
-// must be kept: if rows are missing, a line that is no valid row still fails the import.
-func (t *table) checkCount(lines []tableRecord, rows int) (keep bool) {
-	for _, r := range lines {
-		stated, ok := statedRows(r.cells)
-		if !ok || stated == rows {
-			continue
-		}
-		t.cfg.Note(fmt.Sprintf("warning: line %d counts %d rows, but the table has %d: "+
-			"check that the export is complete", r.line, stated, rows))
-		if stated > rows && r.err != nil {
-			return true
-		}
+// rejectOtherCount makes a fault of a footer's line if it states another number of rows than the table has.
+func (r *tableRecord) rejectOtherCount(rows int) bool {
+	stated, ok := statedRows(r.cells)
+	if !ok || stated == rows {
+		return false
 	}
-	return false
+	r.doubt = fmt.Sprintf("counts %d rows, but the table has %d: export all rows again, "+
+		"or if the table is right, remove the line", stated, rows)
+	r.err = &Fault{Line: r.line, Reason: r.doubt}
+	return true
 }
 
 // statedRows returns the number of rows that a line of a footer states.
@@ -193,56 +184,26 @@ func statedRows(cells [][]byte) (rows int, ok bool) {
 	return 0, false
 }
 
-// dropSubtotals returns records that are not part of the footer. It leaves out subtotals, and warns of the others.
+// dropSubtotals returns records that are not part of the footer. It leaves out subtotals, and doubts the others.
 func (t *table) dropSubtotals(held []tableRecord) (kept []tableRecord) {
 	for _, r := range held {
-		if r.shape == subtotal {
+		if r.shape == subtotal && r.doubt == "" {
 			t.footer.leftOut++
 			t.noteSubtotal(r.line)
 			continue
 		}
-		if r.err == nil && !t.lacksKey(r.cells) && t.hasValue(r.cells) { // the others are rejected
-			t.doubt(&r)
+		if r.err == nil {
+			r.doubt = reasonNoPerson
 		}
 		kept = append(kept, r)
 	}
 	return kept
 }
 
-func (t *table) lacksKey(cells [][]byte) bool { return t.key != nil && !isFilled(cells[t.columns[0]]) }
-
-// hasValue reports whether a record has something to store.
-func (t *table) hasValue(cells [][]byte) bool {
-	for i, s := range t.slots {
-		if s.field != "" && isFilled(cells[t.columns[i]]) {
-			return true
-		}
-	}
-	return false
-}
-
 func (t *table) noteSubtotal(line int) {
 	if !t.footer.subtotals {
 		t.footer.subtotals = true
 		t.cfg.Note(fmt.Sprintf("Line %d is a subtotal. It is left out, and so are later ones.", line))
-	}
-}
-
-// doubt warns of a line that is read as a person. Its values can still be rejected.
-func (t *table) doubt(r *tableRecord) {
-	below := ""
-	label := trim(r.cells[slices.IndexFunc(r.cells, isFilled)])
-	if mayLabelTotal(label) && r.line != t.footer.lastLine {
-		below = "; check the lines below it too"
-	}
-	t.footer.doubts++
-	switch {
-	case t.footer.doubts <= maxDoubts:
-		t.cfg.Note(fmt.Sprintf("warning: line %d may be a total, a heading or a notice: "+
-			"if it is stored but is no person, look up the line's key or number in the map, "+
-			"and run 'cloakroom erase PSEUDONYM'%s", r.line, below))
-	case t.footer.doubts == maxDoubts+1:
-		t.cfg.Note(fmt.Sprintf("warning: so may line %d, and later lines, which are not listed", r.line))
 	}
 }
 

@@ -34,12 +34,12 @@ func checkReports(t *testing.T, key string, readings []reading) {
 	}
 }
 
-// doubts returns the warnings for lines that are read as people.
-func doubts(lines ...int) (notes []string) {
+// doubts returns the faults of lines that may be no person.
+func doubts(lines ...int) (faults string) {
 	for _, line := range lines {
-		notes = append(notes, fmt.Sprintf("warning: line %d may be a total", line))
+		faults += fmt.Sprintf("; line %d: may be a total…", line)
 	}
-	return notes
+	return faults
 }
 
 func TestTotalsAndNoticesBelowATableAreLeftOutWithANote(t *testing.T) {
@@ -68,8 +68,7 @@ func TestTotalsAndNoticesBelowATableAreLeftOutWithANote(t *testing.T) {
 		{"QuickBooks", "TOTAL,,5\n\n\"Monday, Jan 04, 2027 05:23 AM\",,\n", "Ada", []string{"Lines 3 to 5"}},
 		{"subtotals", "Subtotal,,5\nEve,,1\nSubtotal,,1\nTotal,,6", "Ada; 4 : 0=Eve",
 			[]string{"Line 3 is a subtotal", "Lines 5 to 6"}},
-		{"a doubt between", "Total,,5\nPage 1,,\n\nConfidential,,\n", "Ada; 4 : 0=Page 1",
-			[]string{"Line 3 is", doubts(4)[0], "Line 6 is"}},
+		{"a doubt between", "Total,,5\nPage 1,,\n\nConfidential,,\n", "Ada" + doubts(4), []string{"Line 3 is", "Line 6 is"}},
 	})
 	checkReports(t, "email", []reading{{"no key", salesforceFooter, "Ada", []string{"Lines 4 to 8"}}})
 }
@@ -84,7 +83,7 @@ func TestTotalsMustBeBareAndNoticesMustFollowAnEmptyRow(t *testing.T) {
 	for _, label := range []string{
 		"total99", "Total 2", "subtotal7", "Total for Pets", "Insgesamt: 2", "Sum:", "Count: 2", "Belgium Total",
 	} {
-		checkReports(t, "", []reading{{label, label + ",,5", "Ada; 3 : 0=" + label, doubts(3)}})
+		checkReports(t, "", []reading{{label, label + ",,5", "Ada" + doubts(3), nil}})
 	}
 	for _, text := range []string{
 		"© 2026 Shop", "(c) Shop", "Copyright Shop", "Strictly confidential", "Confidential", "Vertraulich",
@@ -94,18 +93,18 @@ func TestTotalsMustBeBareAndNoticesMustFollowAnEmptyRow(t *testing.T) {
 	} {
 		checkReports(t, "", []reading{
 			{text, "\n" + text + ",,", "Ada", []string{"Line 4 is a total or a notice"}},
-			{text, text + ",,", "Ada; 3 : 0=" + text, doubts(3)},
+			{text, text + ",,", "Ada" + doubts(3), nil},
 		})
 	}
 }
 
-func TestARowWithAKeyAndAValueIsAPerson(t *testing.T) {
+func TestARowWithAKeyAndAValueIsNotLeftOut(t *testing.T) {
 	cfg := reportConfig()
 	cfg.Key = "no"
 	const top = "no,display_name,Spent\n1,Ada,5\n"
 	for _, r := range []reading{
-		{"count", top + "Total,Count,1\n", "2 1: 0=Ada; 3 Total: 0=Count", doubts(3)},
-		{"notice", top + "\nAuthor:,Eve,\n", "2 1: 0=Ada; 4 Author:: 0=Eve", doubts(4)},
+		{"count", top + "Total,Count,1\n", "2 1: 0=Ada" + doubts(3), nil},
+		{"notice", top + "\nAuthor:,Eve,\n", "2 1: 0=Ada" + doubts(4), nil},
 		{"a labelled total", top + "\nTotal: 1,,\n", "2 1: 0=Ada", []string{"Line 4 is a total"}},
 		{"only a key, which is rejected", top + "Total: 1,,\n", "2 1: 0=Ada; 3 Total: 1:", nil},
 		{"no value", top + "Total,,5\n", "2 1: 0=Ada", []string{"Line 3 is a total"}},
@@ -114,7 +113,7 @@ func TestARowWithAKeyAndAValueIsAPerson(t *testing.T) {
 	}
 }
 
-func TestPeopleWhoResembleAFooterAreImported(t *testing.T) {
+func TestPeopleWhoResembleAFooterAreNotLeftOut(t *testing.T) {
 	checkReports(t, "", []reading{
 		{"only a name", "Eve,,\n", "Ada; 3 : 0=Eve", nil},
 		{"only an address", "\n,confidential@x,\n", "Ada; 4 : 1=confidential@x", nil},
@@ -122,42 +121,26 @@ func TestPeopleWhoResembleAFooterAreImported(t *testing.T) {
 		{"names", "Total Care,,5\nCount Basie,,1\n\nPage,p@x,\n",
 			"Ada; 3 : 0=Total Care; 4 : 0=Count Basie; 6 : 0=Page 1=p@x", nil},
 		{"a cell of two lines", "\"E\nve\",,1\nBo,,\n", "Ada; 3 : 0=E\nve; 5 : 0=Bo", nil},
-		{"after an empty row", "\nLovelace,,\n", "Ada; 4 : 0=Lovelace", doubts(4)},
-		{"an address", "12 Row Lane,,\n", "Ada; 3 : 0=12 Row Lane", doubts(3)},
-		{"an address apart", "\n12 Row,,\n", "Ada; 4 : 0=12 Row", doubts(4)},
-		{"named Max Summe", "Summe,Max,5\n", "Ada; 3 : 0=Summe 1=Max", doubts(3)},
-		{"named Sum", "Sum,,5\n", "Ada; 3 : 0=Sum", doubts(3)},
-		{"named Summe", "Summe,,\n", "Ada; 3 : 0=Summe", doubts(3)},
-		{"a number in a field", "Summe,6175550124,\n", "Ada; 3 : 0=Summe 1=6175550124", doubts(3)},
-		{"other text", "Total,,all shops\n", "Ada; 3 : 0=Total", doubts(3)},
-		{"a sentence", "a b c d e f g,,\n", "Ada; 3 : 0=a b c d e f g", doubts(3)},
-		{"a heading", "Belgium (1),,\nEve,,1\n", "Ada; 3 : 0=Belgium (1); 4 : 0=Eve", doubts(3)},
+		{"after an empty row", "\nLovelace,,\n", "Ada" + doubts(4), nil},
+		{"an address", "12 Row Lane,,\n", "Ada" + doubts(3), nil},
+		{"an address apart", "\n12 Row,,\n", "Ada" + doubts(4), nil},
+		{"named Max Summe", "Summe,Max,5\n", "Ada" + doubts(3), nil},
+		{"named Sum", "Sum,,5\n", "Ada" + doubts(3), nil},
+		{"named Summe", "Summe,,\n", "Ada" + doubts(3), nil},
+		{"a number in a field", "Summe,6175550124,\n", "Ada" + doubts(3), nil},
+		{"other text", "Total,,all shops\n", "Ada" + doubts(3), nil},
+		{"a sentence", "a b c d e f g,,\n", "Ada" + doubts(3), nil},
+		{"a heading", "Belgium (1),,\nEve,,1\n", "Ada" + doubts(3) + "; 4 : 0=Eve", nil},
 		{"with an address", "\nCopyright Ltd,c@x,\n", "Ada; 4 : 0=Copyright Ltd 1=c@x", nil},
 		{"with a number", "\nConfidential,,5\n", "Ada; 4 : 0=Confidential", nil},
-		{"above a person", "Total,,5\nEve,e@x,\n", "Ada; 3 : 0=Total; 4 : 0=Eve 1=e@x", doubts(3)},
-		{"above a total", "\nEve,,\nTotal,,5\n", "Ada; 4 : 0=Eve", append(doubts(4), "Line 5 ")},
-		{"above a count", "\nEve,,\nBo,,\n(3 rows)\n", "Ada; 4 : 0=Eve; 5 : 0=Bo", append(doubts(4, 5), "Line 6 ")},
+		{"above a person", "Total,,5\nEve,e@x,\n", "Ada" + doubts(3) + "; 4 : 0=Eve 1=e@x", nil},
+		{"above a total", "\nEve,,\nTotal,,5\n", "Ada" + doubts(4), []string{"Line 5 "}},
+		{"above a count", "\nEve,,\nBo,,\n(3 rows)\n", "Ada" + doubts(4, 5), []string{"Line 6 "}},
 		{"above notices", "\nEve,,\nPage 1,,\nConfidential,,\n",
-			"Ada; 4 : 0=Eve; 5 : 0=Page 1; 6 : 0=Confidential", doubts(4, 5, 6)},
-		{"above Salesforce's footer", "\nEve,,\n" + salesforceFooter, "Ada; 4 : 0=Eve", append(doubts(4), "Lines 6 to 10")},
-		{"below a notice", "Confidential,,\nEve,,\n", "Ada; 3 : 0=Confidential; 4 : 0=Eve", doubts(3, 4)},
+			"Ada" + doubts(4, 5, 6), nil},
+		{"above Salesforce's footer", "\nEve,,\n" + salesforceFooter, "Ada" + doubts(4), []string{"Lines 6 to 10"}},
+		{"below a notice", "Confidential,,\nEve,,\n", "Ada" + doubts(3, 4), nil},
 	})
-}
-
-func TestTheWarningOfATotalPointsAtTheLinesBelow(t *testing.T) {
-	for lines, want := range map[string]bool{"Total,,5\nAverage,,5\n": true, "Sum,,5\n": false, "\nEve,,\nBo,,1\n": false} {
-		cfg := reportConfig()
-		notes := ""
-		cfg.Note = func(text string) { notes += text }
-		src, err := openAs(0, strings.NewReader(reportTop+lines), cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		take(t, src)
-		if !strings.Contains(notes, "may be a total") || strings.Contains(notes, "lines below") != want {
-			t.Errorf("%q: %s", lines, notes)
-		}
-	}
 }
 
 func TestTheAlignedOutputOfPsqlIsRead(t *testing.T) {
@@ -171,11 +154,11 @@ func TestPeopleWithoutAKeyAfterAnEmptyRowAreRejected(t *testing.T) {
 }
 
 func TestAFootersCountIsComparedWithTheRows(t *testing.T) {
-	const warning = "warning: line 4 counts 1250 rows, but the table has 1"
+	const fault = "; line 4: counts 1250 rows, but the table has 1…"
 	checkReports(t, "", []reading{
-		{"short line", "\n(1250 rows affected)\n", "Ada; line 4" + shortLine, []string{warning}},
-		{"total", "\n\"Total (1,250 records)\",,\n", "Ada", []string{warning, "Line 4 is a total"}},
-		{"fewer", "Eve,,\n(1 row)\n", "Ada; 3 : 0=Eve", []string{"line 4 counts 1 rows, but the table has 2", "Line 4 is"}},
+		{"short line", "\n(1250 rows affected)\n", "Ada" + fault, nil},
+		{"total", "\n\"Total (1,250 records)\",,\n", "Ada" + fault, nil},
+		{"fewer", "Eve,,\n(1 row)\n", "Ada; 3 : 0=Eve; line 4: counts 1 rows, but the table has 2…", nil},
 	})
 }
 

@@ -24,6 +24,7 @@ type mapping struct {
 	targets      []target
 	text         []byte // buffer for the row's values that differ from the file's bytes
 	line         int    // of the current record
+	apiForm      bool   // the current record has the API's form, so its values mean what they say
 }
 
 // slot is one use of a column or member, with its value in the current record.
@@ -42,10 +43,11 @@ type slot struct {
 	isText bool   // value is text, even if it is valid JSON
 	bad    string // why the value cannot be used
 
-	// What the user has been told:
-	told                []string
-	floated, byPosition bool
+	warned []string // the doubts that the user knows of
 }
+
+// takesText reports whether a cell of a table is stored as text, and not read as JSON.
+func (s *slot) takesText() bool { return !s.json || s.member }
 
 // target is the source of one field: a template, or an object with a template for each member.
 type target struct {

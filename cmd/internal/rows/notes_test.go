@@ -1,11 +1,13 @@
 package rows
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 )
 
-// reading is a file, its rows as [take] returns them, and a part of each note that it must cause.
+// reading is a file, its rows as [take] returns them, and a part of each note that it must cause. In rows, … stands for
+// the rest of a reason.
 type reading struct {
 	name, file, rows string
 	notes            []string
@@ -21,12 +23,13 @@ func (want reading) check(t *testing.T, cfg Config) {
 		t.Errorf("%s: %v", want.name, err)
 		return
 	}
+	pattern := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(want.rows), "…", "[^;]*") + "$")
 	for range 2 {
 		src, err := file.Rows()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(take(t, src), "; "); got != want.rows {
+		if got := strings.Join(take(t, src), "; "); !pattern.MatchString(got) {
 			t.Errorf("%s: got rows %q, want %q", want.name, got, want.rows)
 			return
 		}
@@ -50,29 +53,6 @@ func TestIgnoredMembersAreNamedInOneNote(t *testing.T) {
 {"display_name":"Cy","email":"c@x","phones":[]}`
 	note := "Members on line 2 that fill no field: phones, age."
 	reading{"members", file, "1 : 0=Ada; 2 : 0=Bo 1=b@x; 3 : 0=Cy 1=c@x", []string{note}}.check(t, cfg)
-}
-
-func TestValuesThatAreStoredInDoubtCauseOneWarningForTheirColumn(t *testing.T) {
-	null := []string{"warning: line 2, column display_name: " + warnNull}
-	joined := []string{"warning: line 2, column display_name: " + warnJoined}
-	for _, r := range []reading{
-		{"null", "display_name\nnull\nnull\n", "2 : 0=null; 3 : 0=null", null},
-		{"a name", "display_name\nNull\n", "2 : 0=Null", nil},
-		{"JSON's null", "display_name,address\nAda,null\n", "2 : 0=Ada", nil},
-		{"joined", "display_name\nLovelace ::: Eve\nA ::: B\n", "2 : 0=Lovelace ::: Eve; 3 : 0=A ::: B", joined},
-		{"empty first", "display_name\n ::: Eve\n", "2 : 0=::: Eve", joined},
-		{"in JSON", "\n" + `{"display_name":"A ::: B"}`, "2 : 0=A ::: B", joined},
-		{"other colons", "display_name\nA:::B\n", "2 : 0=A:::B", nil},
-	} {
-		r.check(t, config())
-	}
-	cfg := config()
-	cfg.Columns = map[string]string{"address.city": "city"}
-	reading{"member", "city\nnull\n", `2 : 2={"city":"null"}`, []string{warnNull}}.check(t, cfg)
-	cfg.Null = []string{"null"}
-	reading{"no value", "city\nnull\n", "2 :", nil}.check(t, cfg)
-	cfg.Null = []string{""}
-	reading{"kept", "city\nnull\n", `2 : 2={"city":"null"}`, nil}.check(t, cfg)
 }
 
 func TestVCardAndLDIFAreRefusedByName(t *testing.T) {

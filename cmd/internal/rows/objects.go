@@ -99,6 +99,7 @@ func (r *objects) Next(row *Row) error {
 		r.top = append(r.top, [2][]byte{name, value})
 		r.flat = r.flat && (string(name) != "fields" || value[0] != '{')
 	}
+	r.apiForm = !r.flat
 	for _, m := range r.top {
 		r.member(m[0], m[1], row)
 	}
@@ -206,17 +207,17 @@ func (r *objects) assignMembers(path, value []byte, inFields bool, row *Row) {
 		innerPath := slices.Concat(path, []byte("."), name)
 		used := r.assign(innerPath, inner, inFields, row)
 		if used && isList {
-			r.warnOfPosition(innerPath, inner, value)
+			r.doubtPosition(innerPath, inner, value)
 		}
 		if !used && isDynamoType(string(name)) {
-			r.warnOfOtherType(path, value)
+			r.doubtOtherType(path, value)
 		}
 		if byName && r.assignAttribute(path, inner, inFields, row) {
 			hasUnnamed = true
 		}
 	}
 	if hasUnnamed {
-		r.warnOfUnnamed(path)
+		r.doubtUnnamed(path)
 	}
 }
 
@@ -259,13 +260,16 @@ func (r *objects) setJSON(s *slot, value []byte, row *Row) {
 		}
 	case s.json:
 		s.value, s.raw = value, true
-		if hasDynamoType(value) {
-			r.warn(s, warnTypeStored)
+		if r.flat && hasDynamoType(value) {
+			r.doubt(s, `has DynamoDB's types, such as {"M": …}`, "convert the export to plain JSON"+orAsJSON)
 		}
 	case kind == '0' && (s == r.key || (r.flat || s == r.subject || s == r.context) && !bytes.ContainsAny(value, ".eE")):
 		r.setText(s, value)
+		r.checkFloated(s)
 	case s == r.key:
 		s.bad = "neither a string nor a number, and it must name the row"
+	case openError.Match(value):
+		s.bad = reasonOpenError
 	case kind == '[' || kind == '{':
 		s.bad = "not a string: name one of its parts with --field, as in emails.0 or name.first"
 	default:

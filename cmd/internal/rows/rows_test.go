@@ -39,6 +39,9 @@ func take(t testing.TB, src Reader) (all []string) {
 		if err == nil && len(row.Bad) > 0 {
 			err = &row.Bad[0]
 		}
+		if err == nil && row.Doubt != "" && len(row.Cells) > 0 {
+			err = &Fault{Line: row.Line, Reason: row.Doubt}
+		}
 		var fault *Fault
 		switch {
 		case err == io.EOF:

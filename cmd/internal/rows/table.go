@@ -129,6 +129,7 @@ func newTable(src records, h *header, cfg *Config, marked func() bool) *table {
 func (t *table) Next(row *Row) error {
 	r := t.nextRecord()
 	row.reset(r.line)
+	row.Doubt = r.doubt
 	if r.err != nil {
 		return r.err
 	}
@@ -164,6 +165,7 @@ type tableRecord struct {
 	err      error
 	afterGap bool // an empty row is above it
 	shape    shape
+	doubt    string // see Row.Doubt
 }
 
 // read returns the next record that is neither empty nor the header. It is valid until the next call.

@@ -1,6 +1,7 @@
 package datacmd
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -47,7 +48,8 @@ stored person, only the cells that have a value change, which counts against a c
 budget. With --update too, nobody is created, and the token needs the action update.
 
 Without --key or --id, the server generates pseudonyms, and line,pseudonym goes to --out
-or standard output. A second run then deposits every row again.
+or standard output. A second run then deposits every row again, so a file with a
+doubtful value or row is refused before anything is stored.
 
 A column fills the field of the same name, whatever its case, spaces and
 underscores. An empty cell is no value. --field names other columns:
@@ -105,7 +107,7 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 		return err
 	}
 	defer in.Close()
-	file, err := rows.Open(in, reading) // before any file is created
+	file, err := openRows(in, reading) // before any file is created
 	if err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
@@ -141,11 +143,35 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 		report.discard()
 		return errors.Join(err, closeOut())
 	}
-	if env.JSON && cfg.Out == env.Out {
-		cfg.WarnOfMask = func(string) {} // standard error must stay JSON
-	}
 	cli.SurviveBrokenPipes()
 	return errors.Join(importRun(ctx, env, cfg, report), closeOut(), report.close())
+}
+
+// maxKeylessPipe is how many bytes of a pipe an import without a key keeps in memory.
+const maxKeylessPipe = 512 << 20
+
+// openRows examines the input. Without a key, the importer checks all rows first, so a pipe is kept in memory.
+func openRows(in io.Reader, cfg rows.Config) (*rows.File, error) {
+	if cfg.Key != "" || canSeek(in) {
+		return rows.Open(in, cfg)
+	}
+	all, err := io.ReadAll(io.LimitReader(in, maxKeylessPipe+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(all) > maxKeylessPipe {
+		return nil, fmt.Errorf("without --key or --id, a pipe can have at most %d MiB: name a file, or give --key", maxKeylessPipe>>20)
+	}
+	return rows.Open(bytes.NewReader(all), cfg)
+}
+
+func canSeek(in io.Reader) bool {
+	file, ok := in.(io.Seeker)
+	if !ok {
+		return false
+	}
+	_, err := file.Seek(0, io.SeekCurrent)
+	return err == nil
 }
 
 // warnOfChangeBudget warns of an update that exceeds the default change budget. A token cannot ask for its own budgets.

@@ -5,6 +5,8 @@ import (
 	"regexp"
 
 	"github.com/go-json-experiment/json/jsontext"
+
+	"cloakroom/client/sealed"
 )
 
 // maskedText matches what record.Mask makes of a value, also after the apostrophe that an export adds.
@@ -15,16 +17,38 @@ var maskedText = regexp.MustCompile(`(?s)^'?(` +
 	`|\d{4}-\*\*-\*\*` + // a date
 	`)$`)
 
-// masked reports whether a column that fills the field holds a mask. A joined value would no longer show that.
-func (t *target) masked() bool {
+// openError matches what an export writes for a sealed value that it cannot open, also after jq or Python.
+var openError = regexp.MustCompile(`^\{\s*["']error["']\s*:\s*["']open field `)
+
+const (
+	reasonMask       = "is a mask: use an export that is not masked" + orAsJSON
+	reasonCiphertext = "is ciphertext: export it with the private key"
+	reasonOpenError  = "stands for a value that an export could not open: export it with its key and context"
+)
+
+// findStandIn returns a slot of the field that has a mask, an error or ciphertext in place of a value, and says which.
+// A joined value would no longer show that.
+func (t *target) findStandIn() (_ *slot, reason string) {
 	for i := range t.from {
 		for _, s := range t.from[i].slots {
-			if HasAsteriskMask(s.value, s.json) {
-				return true
+			value := s.value
+			if s.json && len(value) > 0 && value[0] == '"' {
+				if text, err := jsontext.AppendUnquote(nil, value); err == nil {
+					value = text
+				}
+			}
+			switch {
+			case len(value) == 0:
+			case HasAsteriskMask(value, s.json):
+				return s, reasonMask
+			case value[0] == '{' && openError.Match(value):
+				return s, reasonOpenError
+			case bytes.HasPrefix(value, []byte("AQ")) && sealed.Valid(string(value)): // the prefix avoids decoding most values
+				return s, reasonCiphertext
 			}
 		}
 	}
-	return false
+	return nil, ""
 }
 
 // HasAsteriskMask reports whether a text is a mask, or JSON has a masked string.
