@@ -15,8 +15,6 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
-
-	"cloakroom/internal/charset"
 )
 
 // MaxBytes bounds a configuration file.
@@ -137,7 +135,6 @@ func Parse(path string, text []byte) (*File, error) {
 	for _, s := range settings(f) {
 		p.add(&s)
 	}
-	f.Warnings = hints(string(charset.Decode(text)))
 	if p.document(text) {
 		p.defaultZone()
 		p.check()
@@ -158,20 +155,16 @@ func (f *File) resolvePaths() error {
 	if err != nil {
 		return fmt.Errorf("find the folder of %s: %w", f.Path, err)
 	}
-	resolve := func(key string, paths ...*string) {
+	resolve := func(paths ...*string) {
 		for _, path := range paths {
 			if *path != "" && !filepath.IsAbs(*path) {
-				f.warnOfHome(key, *path)
 				*path = filepath.Join(folder, *path)
 			}
 		}
 	}
-	resolve("node.data", &f.Node.Data)
-	resolve("api.tls", &f.API.Cert, &f.API.Key)
-	resolve("browser.tls", &f.Browser.Cert, &f.Browser.Key)
-	resolve("audit.file", &f.Audit.File)
+	resolve(&f.Node.Data, &f.API.Cert, &f.API.Key, &f.Browser.Cert, &f.Browser.Key, &f.Audit.File)
 	if !strings.Contains(f.Recovery.Backups, "://") {
-		resolve("recovery.backups", &f.Recovery.Backups)
+		resolve(&f.Recovery.Backups)
 	}
 	return nil
 }

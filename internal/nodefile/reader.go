@@ -7,6 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"cloakroom/internal/charset"
 	"cloakroom/internal/yamlfile"
 )
 
@@ -39,8 +40,10 @@ func (p *reader) document(text []byte) bool {
 	document, err := yamlfile.Parse(text, EnvTag)
 	if err != nil {
 		p.fault(err.Line, "", err.Text)
+		p.file.warnOfLines(string(charset.Decode(text)), err.Line)
 		return false
 	}
+	p.file.warnOfLines(string(charset.Decode(text)), 0)
 	p.section("", document.Content[0])
 	return true
 }
@@ -89,6 +92,10 @@ func (p *reader) isDuplicate(line int, key string) bool {
 
 func (p *reader) value(line int, s *setting, node *yaml.Node) {
 	text, err := valueText(node)
+	p.file.warnOf(homeFolder, line, text)
+	if node.Tag != EnvTag {
+		p.file.warnOf(untaggedVariable, line, text)
+	}
 	if err == nil {
 		err = s.value.set(text)
 	}

@@ -28,9 +28,9 @@ const (
 )
 
 var (
-	// The library refuses two things that are valid: the number of today's YAML, and a tab in a line without content.
+	// The library refuses two things that are valid: the number of today's YAML, and a tab before a comment, JSON or nothing.
 	version    = regexp.MustCompile(`(?m)^%YAML 1\.2\b`)
-	tabbedLine = regexp.MustCompile(`(?m)^ *\t[ \t]*(#|$)`)
+	tabbedLine = regexp.MustCompile(`(?m)^ *\t[ \t]*([#{]|$)`)
 
 	libraryPrefix = regexp.MustCompile(`^yaml: (line \d+: )?`)
 	validKey      = regexp.MustCompile(`^[\w.-]{1,64}$`)

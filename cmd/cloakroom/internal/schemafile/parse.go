@@ -6,7 +6,6 @@
 package schemafile
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -85,12 +84,10 @@ func parseYAML(text []byte) (*yaml.Node, error) {
 	if len(text) > maxBytes {
 		return nil, fmt.Errorf("the file is too large to be a schema: want at most %d KiB", maxBytes>>10)
 	}
-	text = charset.Decode(text)
-	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
-		text = bytes.ReplaceAll(text, []byte("\t"), []byte(" ")) // JSON allows tabs
-	}
-	if err := checkSpaces(string(text)); err != nil {
-		return nil, err
+	for i, line := range strings.Split(string(charset.Decode(text)), "\n") {
+		if content, _, _ := strings.Cut(line, "#"); strings.ContainsAny(content, "\u00a0\u200b\ufeff") { // YAML reads them as letters
+			return nil, fmt.Errorf("line %d has a no-break space or an invisible character: use ordinary spaces", i+1)
+		}
 	}
 	document, err := yamlfile.Parse(text)
 	if err != nil {
@@ -100,21 +97,6 @@ func parseYAML(text []byte) (*yaml.Node, error) {
 		return nil, errors.New("the file is empty: want `fields:` and a list of fields")
 	}
 	return document.Content[0], nil
-}
-
-// checkSpaces refuses characters that look like spaces, and that YAML reads as something else.
-func checkSpaces(text string) error {
-	for i, line := range strings.Split(text, "\n") {
-		line, _, _ = strings.Cut(line, "#")
-		content := strings.TrimLeft(line, " \t")
-		switch {
-		case content != "" && strings.Contains(line[:len(line)-len(content)], "\t"):
-			return fmt.Errorf("line %d is indented with a tab: YAML needs spaces", i+1)
-		case strings.ContainsAny(content, "\u00a0\u200b\ufeff\x00"):
-			return fmt.Errorf("line %d has a no-break space or an invisible character: use ordinary spaces", i+1)
-		}
-	}
-	return nil
 }
 
 // eachMember calls read for each key of a mapping, and adds line and key to its error.

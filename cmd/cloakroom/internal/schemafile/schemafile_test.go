@@ -44,7 +44,7 @@ func mustParse(t *testing.T, text string) *File {
 func TestParseGivesTheSameFieldsForAnyEncodingLineEndOrWhitespace(t *testing.T) {
 	want := mustParse(t, shop).fields
 	for name, text := range map[string]string{
-		"BOM": "\ufeff" + shop, "CRLF": strings.ReplaceAll(shop, "\n", "\r\n"), "JSON with tabs": shown,
+		"BOM": "\ufeff" + shop, "CRLF": strings.ReplaceAll(shop, "\n", "\r\n"), "JSON with tabs": "\t" + shown,
 		"UTF-16":        "\xff\xfe" + strings.Join(strings.Split(shop, ""), "\x00") + "\x00",
 		"trailing tabs": strings.ReplaceAll(shop, "\n", "\t\n"), "markers": "%YAML 1.2\n---\n" + shop + "...\n",
 		"tab after colon": strings.ReplaceAll(shop, ": ", ":\t"),
@@ -59,7 +59,7 @@ func TestAFaultNamesLineAndCause(t *testing.T) {
 	edit := func(old, new string) string { return strings.Replace(shop, old, new, 1) }
 	for text, want := range map[string]string{
 		"": "empty", "# nothing\n": "empty", "fields:\n": "line 1: \"fields\": want a list", "fields: []": "declares no fields",
-		edit("    type: text", "\ttype: text"):      "line 4 is indented with a tab",
+		edit("    type: text", "\ttype: text"):      "line 4: this is not YAML (found a tab character",
 		edit("type: text", "type:\u00a0text"):       "line 4 has a no-break space",
 		edit("unique", "uniqe"):                     `line 11: "uniqe": unknown key`,
 		edit("true", "yes"):                         "line 11: \"unique\": want one of true, false",
