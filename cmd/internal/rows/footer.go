@@ -25,10 +25,9 @@ var rowCount = regexp.MustCompile(`(?i)(\d[\d.,]*) (rows?|records?)\b`)
 // footer is the state of a table's search for the totals and notices below it. Whether a record is one depends on
 // what follows it, so such records are held back until a person or the end of the file comes.
 type footer struct {
-	queue     []tableRecord // read ahead, and to be returned
-	rows      int           // how many records were returned or queued
-	leftOut   int           // how many totals and notices were left out
-	subtotals bool          // one was left out
+	queue   []tableRecord // read ahead, and to be returned
+	rows    int           // how many records were returned or queued
+	leftOut int           // how many totals and notices were left out
 }
 
 // nextRecord returns the next record that is not part of a footer.
@@ -189,7 +188,6 @@ func (t *table) dropSubtotals(held []tableRecord) (kept []tableRecord) {
 	for _, r := range held {
 		if r.shape == subtotal && r.doubt == "" {
 			t.footer.leftOut++
-			t.noteSubtotal(r.line)
 			continue
 		}
 		if r.err == nil {
@@ -198,13 +196,6 @@ func (t *table) dropSubtotals(held []tableRecord) (kept []tableRecord) {
 		kept = append(kept, r)
 	}
 	return kept
-}
-
-func (t *table) noteSubtotal(line int) {
-	if !t.footer.subtotals {
-		t.footer.subtotals = true
-		t.cfg.Note(fmt.Sprintf("Line %d is a subtotal. It is left out, and so are later ones.", line))
-	}
 }
 
 // clone returns a copy that stays valid while further records are read.

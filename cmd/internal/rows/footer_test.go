@@ -67,7 +67,7 @@ func TestTotalsAndNoticesBelowATableAreLeftOutWithANote(t *testing.T) {
 		{"SQL*Plus", "\n1 row selected.\n\nSQL> spool off\n", "Ada", []string{"Lines 4 to 6"}},
 		{"QuickBooks", "TOTAL,,5\n\n\"Monday, Jan 04, 2027 05:23 AM\",,\n", "Ada", []string{"Lines 3 to 5"}},
 		{"subtotals", "Subtotal,,5\nEve,,1\nSubtotal,,1\nTotal,,6", "Ada; 4 : 0=Eve",
-			[]string{"Line 3 is a subtotal", "Lines 5 to 6"}},
+			[]string{"Lines 5 to 6"}},
 		{"a doubt between", "Total,,5\nPage 1,,\n\nConfidential,,\n", "Ada" + doubts(4), []string{"Line 3 is", "Line 6 is"}},
 	})
 	checkReports(t, "email", []reading{{"no key", salesforceFooter, "Ada", []string{"Lines 4 to 8"}}})

@@ -152,7 +152,7 @@ const maxKeylessPipe = 512 << 20
 
 // openRows examines the input. Without a key, the importer checks all rows first, so a pipe is kept in memory.
 func openRows(in io.Reader, cfg rows.Config) (*rows.File, error) {
-	if cfg.Key != "" || canSeek(in) {
+	if _, isFile := in.(io.Seeker); isFile || cfg.Key != "" {
 		return rows.Open(in, cfg)
 	}
 	all, err := io.ReadAll(io.LimitReader(in, maxKeylessPipe+1))
@@ -163,15 +163,6 @@ func openRows(in io.Reader, cfg rows.Config) (*rows.File, error) {
 		return nil, fmt.Errorf("without --key or --id, a pipe can have at most %d MiB: name a file, or give --key", maxKeylessPipe>>20)
 	}
 	return rows.Open(bytes.NewReader(all), cfg)
-}
-
-func canSeek(in io.Reader) bool {
-	file, ok := in.(io.Seeker)
-	if !ok {
-		return false
-	}
-	_, err := file.Seek(0, io.SeekCurrent)
-	return err == nil
 }
 
 // warnOfChangeBudget warns of an update that exceeds the default change budget. A token cannot ask for its own budgets.
