@@ -134,12 +134,7 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 		notes = io.Discard // standard error must stay JSON
 	}
 	closed := unopened{out: notes}
-	for _, field := range schema {
-		_, opened := f.keys.fields[field.Name]
-		if field.Type == string(fieldtype.Sealed) && !opened && f.query.Form != "masked" && slices.Contains(cfg.Query.Fields, field.Name) {
-			closed.noteCiphertext(field.Name)
-		}
-	}
+	f.noteCiphertext(&closed, schema, cfg.Query.Fields)
 	empty := map[string]bool{}
 	for _, name := range f.query.Fields {
 		empty[name] = true
@@ -194,6 +189,16 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 		fmt.Fprintf(env.Err, "%d exported, %d missing (erased, expired, objected, restricted or unknown)\n", summary.Exported, summary.Missing)
 	}
 	return errors.Join(err, closed.err(), f.checkLeftOut(summary.Missing))
+}
+
+// noteCiphertext names the sealed fields that are exported without a key.
+func (f *exportFlags) noteCiphertext(closed *unopened, schema []client.SchemaField, fields []string) {
+	for _, field := range schema {
+		_, opened := f.keys.fields[field.Name]
+		if field.Type == string(fieldtype.Sealed) && !opened && f.query.Form != "masked" && slices.Contains(fields, field.Name) {
+			closed.noteCiphertext(field.Name)
+		}
+	}
 }
 
 // checkLeftOut fails if an export without a purpose has left people out. Any objection hides a person from such an export, and

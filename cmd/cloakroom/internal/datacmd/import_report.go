@@ -93,7 +93,8 @@ func newRejects(path string) (*rejects, error) {
 	}
 	if needsMark(path) {
 		if _, err = io.WriteString(r.file, charset.Mark); err != nil {
-			return r, err
+			r.discard()
+			return nil, fmt.Errorf("--rejects: %w", err)
 		}
 	}
 	r.lines = bufio.NewWriter(cli.Escape(r.file))
