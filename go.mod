@@ -16,7 +16,7 @@ require (
 	github.com/emersion/go-smtp v0.26.0 // the relay's server, and its client for the upstream
 	github.com/getkin/kin-openapi v0.152.0 // tests hold the server to its OpenAPI file
 	github.com/go-jose/go-jose/v4 v4.1.9 // nodes verify the JWTs of workloads; the gateway signs ID tokens, and encrypts cookies and codes
-	github.com/go-json-experiment/json v0.0.0-20260820222146-c27c302e5fc3 // strict JSON: a schema, lines of an import, and what our own scanner is tested against
+	github.com/go-json-experiment/json v0.0.0-20260820222146-c27c302e5fc3 // strict JSON: a schema, the files of an import, and what our own scanner is tested against
 	github.com/hashicorp/go-hclog v1.6.3 // the logger interface that raft asks for
 	github.com/hashicorp/memberlist v0.7.0 // gossip: which nodes others still hear
 	github.com/hashicorp/raft v1.8.0 // consensus among the replicas of a shard

@@ -17,6 +17,9 @@ import (
 // ErrEncoding means that a file is not in the encoding in which it is read.
 var ErrEncoding = errors.New("is not UTF-8")
 
+// readSize is how many bytes are read from a file at once.
+const readSize = 64 << 10
+
 // textReader reads a file as UTF-8, and fails at the first byte that is not.
 type textReader struct {
 	file  *File
@@ -27,7 +30,7 @@ type textReader struct {
 }
 
 func (f *File) text(raw io.Reader) io.Reader {
-	decoded := charset.NewReader(f.unpacked(raw), f.cfg.Encoding)
+	decoded := charset.NewReader(f.unpacked(bufio.NewReaderSize(raw, readSize)), f.cfg.Encoding)
 	return &textReader{file: f, src: transform.NewReader(decoded, encoding.UTF8Validator)}
 }
 
@@ -93,7 +96,7 @@ type lineReader struct {
 
 func newLineReader(src io.Reader, limit int) *lineReader {
 	scanner := bufio.NewScanner(src)
-	scanner.Buffer(make([]byte, 64<<10), limit+1)
+	scanner.Buffer(make([]byte, readSize), limit+1)
 	scanner.Split(func(data []byte, atEOF bool) (int, []byte, error) {
 		n := bytes.IndexByte(data, '\n') + 1
 		if n == 0 && atEOF {
