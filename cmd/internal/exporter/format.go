@@ -97,10 +97,12 @@ func (f *format) appendRow(text []byte, cells []string, fields client.Fields) []
 			text = append(text, ',')
 		case f.LeftJoin && i < len(cells) && keepsItsStart(cells[i], i):
 			text = append(rows.AppendCell(text, rows.GuardFormulas([]byte(cells[i]))), ',')
-		case i >= len(cells) && slices.Contains(f.JSON, name):
-			text = appendCell(text, appendJSON(nil, value))
+		case i < len(cells):
+			text = appendCell(text, []byte(cells[i]))
+		case slices.Contains(f.JSON, name):
+			text = appendCell(text, rows.GuardDoubtful(appendJSON(nil, value), true))
 		default:
-			text = appendCell(text, []byte(value.Text()))
+			text = appendCell(text, rows.GuardDoubtful([]byte(value.Text()), false))
 		}
 	}
 	return append(text[:len(text)-1], end...)

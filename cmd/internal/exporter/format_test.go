@@ -36,6 +36,16 @@ func TestNoSeparatorMakesAFormulaOfAValue(t *testing.T) {
 	}
 }
 
+func TestTextThatAnImportWouldDoubtImportsUnchanged(t *testing.T) {
+	f := newFormat(&Config{Query: client.Query{Fields: []string{"name"}}}, "")
+	for _, name := range []string{"null", "4711.0", "'69", "''69", "'a';=1", "a ::: b", "=a ::: b", "'t Hooft"} {
+		text := f.appendPerson(f.header(), "", cloakroom.Pseudonym{0xab}, client.Fields{"name": client.Text(name)})
+		if got := importedName(t, text); got != name {
+			t.Errorf("%q is exported as %q, and imported as %q", name, text, got)
+		}
+	}
+}
+
 func TestOlderExportsKeepAnApostropheInsideAValue(t *testing.T) {
 	for cell, want := range map[string]string{`"a;'=1"`: "a;'=1", `"'=a;'=1"`: "=a;'=1", `"a;=1"`: "a;=1"} {
 		if got := importedName(t, []byte("pseudonym,name\n"+ada+","+cell+"\n")); got != want {

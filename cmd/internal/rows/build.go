@@ -11,7 +11,7 @@ import (
 
 // setText puts text into a slot. For \N and the texts in Config.Null it leaves the slot without a value.
 func (m *mapping) setText(s *slot, text []byte) {
-	s.value, s.raw, s.bad = text, false, ""
+	m.setExact(s, text)
 	isLiteral := m.apiForm && s.field != ""
 	if string(text) == `\N` && !isLiteral {
 		s.value = nil
@@ -21,12 +21,17 @@ func (m *mapping) setText(s *slot, text []byte) {
 			s.value = nil
 		}
 	}
+	if !isLiteral {
+		m.checkText(s)
+	}
+}
+
+// setExact puts text into a slot, and checks only its encoding.
+func (m *mapping) setExact(s *slot, text []byte) {
+	s.value, s.raw, s.bad = text, false, ""
 	// A decoder writes U+FFFD for bytes that its encoding does not have.
 	if !utf8.Valid(text) || m.cfg.Encoding != nil && bytes.Contains(text, []byte("\ufffd")) {
 		s.bad = reasonNotUTF8
-	}
-	if !isLiteral {
-		m.checkText(s)
 	}
 }
 

@@ -24,18 +24,18 @@ var (
 // setCell puts a cell into a slot. It strips the apostrophe or ="…" that kept the cell a text in a
 // spreadsheet, and marks values that a program has damaged as bad.
 func (t *table) setCell(s *slot, cell []byte) {
+	s.isText = false
 	if t.export {
 		cell = unguardFormulas(cell)
+		if value, ok := t.exportedValue(s, cell); ok {
+			t.setExact(s, value)
+			return
+		}
 	}
 	cell = trim(cell)
-	s.isText = false
 	doubt := ""
 	switch n := len(cell); {
 	case n == 0:
-	case cell[0] == '\'' && t.export && NeedsApostrophe(cell) && !t.marked():
-		t.setText(s, cell) // checks the encoding
-		s.value = trim(cell[1:])
-		return
 	case cell[0] == '\'':
 		cell, s.isText, doubt = t.unmark(s, cell)
 	case cell[0] == '=' && n > 2 && cell[1] == '"' && bytes.IndexByte(cell[2:], '"') == n-3:

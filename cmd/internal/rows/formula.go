@@ -29,6 +29,26 @@ func GuardFormulas(cell []byte) []byte {
 	return innerFormula.ReplaceAll(cell, []byte("${1}"+formulaGuard+"${2}"))
 }
 
+// GuardDoubtful marks a stored value that an import would otherwise reject as doubtful, such as null or 4711.0.
+func GuardDoubtful(value []byte, isJSON bool) []byte {
+	marked := bytes.HasPrefix(value, []byte("'")) && !elided.Match(value)
+	doubtful := isJoined(value) || !isJSON && (marked || string(value) == "null" || floated.Match(value))
+	if !doubtful || NeedsApostrophe(value) {
+		return value
+	}
+	return append([]byte(formulaGuard), value...)
+}
+
+// exportedValue returns the value of a cell that an export has marked at its start.
+func (t *table) exportedValue(s *slot, cell []byte) (value []byte, ok bool) {
+	if value, ok = bytes.CutPrefix(cell, []byte(formulaGuard)); ok && s.field != "" {
+		return trim(value), true
+	}
+	cell = trim(cell)
+	value, ok = bytes.CutPrefix(cell, []byte("'"))
+	return trim(value), ok && NeedsApostrophe(cell) && !t.marked()
+}
+
 // unguardFormulas undoes [GuardFormulas].
 func unguardFormulas(cell []byte) []byte {
 	if !bytes.Contains(cell, []byte(formulaGuard)) {
