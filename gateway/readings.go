@@ -1,10 +1,9 @@
 package gateway
 
 import (
+	"encoding/json/jsontext"
 	"maps"
 	"slices"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"cloakroom"
 	"cloakroom/client"

@@ -1,6 +1,6 @@
 module cloakroom/deploy/pack
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/BurntSushi/toml v1.6.0 // pyproject.toml, for the metadata of the wheel
@@ -9,11 +9,10 @@ require (
 	github.com/google/go-containerregistry v0.22.1 // the manifests and the configuration of the image
 	github.com/google/licensecheck v0.3.1 // which licence a text is
 	github.com/google/uuid v1.6.0 // the serial number of the SBOM
-	github.com/goreleaser/nfpm/v2 v2.46.3 // the Debian package; later versions need a newer Go than the project
+	github.com/goreleaser/nfpm/v2 v2.46.3 // the Debian package
+	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // a test checks the SBOM against its schema
 	golang.org/x/mod v0.41.0 // checks and compares versions
 )
-
-require github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // a test checks the SBOM against its schema
 
 require (
 	dario.cat/mergo v1.0.2 // indirect

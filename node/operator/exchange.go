@@ -3,14 +3,13 @@ package operator
 import (
 	"context"
 	"encoding/json"
+	strict "encoding/json/v2"
 	"errors"
 	"io"
 	"net"
 	"net/http"
 	"strconv"
 	"strings"
-
-	strict "github.com/go-json-experiment/json"
 
 	"cloakroom"
 	"cloakroom/internal/httpspec"

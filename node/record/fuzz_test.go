@@ -3,6 +3,7 @@ package record
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"os"
 	"regexp"
@@ -14,8 +15,6 @@ import (
 
 	"cloakroom/internal/fieldtype"
 	"cloakroom/securemem/keyring"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // No input makes Open panic. If a record opens, encrypting its value again gives the same header and length.

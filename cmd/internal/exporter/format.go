@@ -1,11 +1,10 @@
 package exporter
 
 import (
+	"encoding/json/jsontext"
 	"regexp"
 	"slices"
 	"strconv"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"cloakroom"
 	"cloakroom/client"

@@ -2,11 +2,10 @@ package rows
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // setText puts text into a slot. For \N and the texts in Config.Null it leaves the slot without a value.

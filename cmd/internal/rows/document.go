@@ -2,12 +2,11 @@ package rows
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // These match the names of members, after [Fold].

@@ -3,12 +3,11 @@ package rows
 import (
 	"bufio"
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // maxJSONDepth is how deeply jsontext lets values nest.

@@ -2,10 +2,9 @@ package rows
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"iter"
 	"strconv"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // members yields the names and values of an object, or the positions and elements of an array.

@@ -2,9 +2,8 @@ package rows
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"regexp"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"cloakroom/client/sealed"
 )

@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"maps"
@@ -11,8 +12,6 @@ import (
 	"testing"
 
 	"cloakroom"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // testDecoder returns a decoder whose scratch memory is on the heap. It has exactly the requested

@@ -2,10 +2,9 @@ package scan
 
 import (
 	"context"
+	"encoding/json/v2"
 	"slices"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"cloakroom"
 	"cloakroom/cluster/command"

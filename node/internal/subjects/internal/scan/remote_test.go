@@ -2,10 +2,9 @@ package scan
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"os"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"cloakroom"
 	"cloakroom/node/internal/subjects/internal/access"

@@ -2,9 +2,8 @@ package schema
 
 import (
 	jsonv1 "encoding/json"
+	"encoding/json/v2"
 	"fmt"
-
-	"github.com/go-json-experiment/json"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
