@@ -45,7 +45,7 @@ ERASING = ./securemem/... ./node/record/...
 
 # .ci/step installs the same version.
 HAVE_GOLANGCI = $(shell command -v golangci-lint)
-GET_GOLANGCI  = golangci-lint is not on PATH. Get it with: go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
+GET_GOLANGCI  = golangci-lint is not on PATH. Get it with: go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 
 # Build tags go through GOFLAGS, because --build-tags would make golangci-lint analyze every dependency again.
 tagged = GOFLAGS='$(GOFLAGS) -tags=$(1)'
@@ -219,10 +219,9 @@ steady: ## run the quick tests RUNS=20 times in random order, half of them besid
 # miss their deadlines on a busy machine, so the tests run alone. A race in `dev` must end that process, or no test would see it.
 DEV_CLUSTERS = ^Test(ClusterScripts|LockingScripts|NoAcknowledgedDeposit|GoClientReadsItsOwnWritesAtAnotherNode|ThePrintedKillCommand)
 
-# The race detector of Go 1.26 can crash when two timers of a synctest bubble fire at once.
 # Without atexit_sleep_ms=0, every process waits a second before it exits.
 race: export GORACE := atexit_sleep_ms=0
-race: ## run the quick tests and those of `dev --nodes 3` under the race detector; RACED=./node names packages, ALL=1 adds the long tests (needs Go 1.27 and a C compiler)
+race: ## run the quick tests and those of `dev --nodes 3` under the race detector; RACED=./node names packages, ALL=1 adds the long tests (needs a C compiler)
 	$(RACE) -skip '^TestASignalAfter' ./securemem
 	$(RACE) -skip '$(DEV_CLUSTERS)' $(RACED_LIST)
 	GORACE='$(GORACE) halt_on_error=1' CGO_ENABLED=1 $(TEST) -race -parallel 1 -run '$(DEV_CLUSTERS)' ./cmd/cloakroom

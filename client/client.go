@@ -239,7 +239,7 @@ func (e *endpoint) roundTrip(req *http.Request) (*http.Response, error) {
 	}
 	if echo := resp.Header.Get(httpspec.RequestIDHeader); echo != "" && echo != id {
 		if conn != nil {
-			conn.Close() // since Go 1.27, closing the body drains it in the background, and the connection is used again
+			conn.Close() // closing the body drains it in the background, and the connection is used again
 		}
 		resp.Body.Close()
 		e.closeIdle() // after an answer without a body, this connection is idle already

@@ -83,7 +83,7 @@ func TestTheGoClientHasTheFilesOfEverySystem(t *testing.T) {
 	r := &release{tree: t.TempDir()}
 	sh(t, `cd "$1"; mkdir -p client/sealed client/clienttest internal/win/pages node
 		touch LICENSE internal/win/sum_arm64.s internal/win/sum.h internal/win/pages/a.txt internal/win/notes.txt
-		printf 'module cloakroom\ngo 1.26.0\nrequire example.org/x v1.0.0\n' >go.mod
+		printf 'module cloakroom\ngo 1.27.0\nrequire example.org/x v1.0.0\n' >go.mod
 		for dir in client client/sealed client/clienttest node; do echo "package ${dir#*/}" >$dir/a.go; done
 		echo 'package client; import _ "cloakroom/node"' >client/a_test.go
 		echo 'package client; import _ "cloakroom/internal/win"' >client/a_windows.go

@@ -100,7 +100,7 @@ func TestRunPrintsPackagesChangedSinceTheGitBaseAndTheirDependents(t *testing.T)
 			t.Errorf("got %q, want %q and %q", got, changed, reached)
 		}
 	}
-	write("go.mod", "module m\n\ngo 1.26\n")
+	write("go.mod", "module m\n\ngo 1.27\n")
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
 		write(name+"/x.go", "package "+name+"\n")
 	}
@@ -117,8 +117,8 @@ func TestRunPrintsPackagesChangedSinceTheGitBaseAndTheirDependents(t *testing.T)
 	want(nil, "./a ./c", "./a ./b ./c")
 	want([]string{"HEAD"}, "./a", "./a ./b")
 
-	write("tool/go.mod", "module m/tool\n\ngo 1.26\n")
-	write("tool/go.work", "go 1.26\n\nuse (\n.\n..\n)\n")
+	write("tool/go.mod", "module m/tool\n\ngo 1.27\n")
+	write("tool/go.work", "go 1.27\n\nuse (\n.\n..\n)\n")
 	write("tool/x.go", "package tool\n\nimport _ \"m/a\"\n")
 	git("add", "tool")
 	git("commit", "-q", "-m", "a second module")

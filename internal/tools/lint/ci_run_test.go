@@ -52,7 +52,7 @@ func TestCIRacesWhatHasChangedSinceTheStepLastPassed(t *testing.T) {
 	sh := shellIn(t, t.TempDir())
 	sh(`mkdir -p tree/.ci tree/internal/tools; cd tree; touch .ci/step
 		cp "$ROOT/.ci/race" "$ROOT/.ci/cached" .ci; cp -r "$ROOT/internal/tools/changed" internal/tools
-		printf 'module m\n\ngo 1.26\n' >go.mod
+		printf 'module m\n\ngo 1.27\n' >go.mod
 		printf 'race:\n\t@echo "races [$(RACED)]"; test -z "$(BREAK)"\n' >Makefile
 		mkdir a b c; echo 'package a' >a/a.go
 		echo 'package b; import _ "m/a"' >b/b.go; echo 'package c; import _ "m/b"' >c/c.go`, true)
@@ -60,7 +60,7 @@ func TestCIRacesWhatHasChangedSinceTheStepLastPassed(t *testing.T) {
 	const everything = `races \[./a ./b ./c ./internal/tools/changed\]`
 	sh(`tree/.ci/race`, true, everything)
 	sh(`cp -r tree copy; rm -r tree; mv copy tree; tree/.ci/race`, true, `races \[\]`)
-	sh(`echo '// changed' >>tree/a/a.go; tree/.ci/race BREAK=1`, false, `races \[./a ./b\]`)
+	sh(`echo '// changed' >>tree/a/a.go; BREAK=1 tree/.ci/race`, false, `races \[./a ./b\]`)
 	sh(`tree/.ci/race`, true, `races \[./a ./b\]`)
 	sh(`tree/.ci/race`, true, `races \[\]`)
 	sh(`echo '# changed' >>tree/Makefile; tree/.ci/race`, true, everything)

@@ -51,7 +51,7 @@ func (l *lister) findAliases(p *types.Package) {
 }
 
 func (l *lister) add(format string, args ...any) {
-	// Since Go 1.27, RawMessage is an alias.
+	// RawMessage is an alias.
 	line := strings.ReplaceAll(fmt.Sprintf(format, args...), "encoding/json/jsontext.Value", "encoding/json.RawMessage")
 	l.lines["pkg "+short(l.pkg.Path())+", "+line] = true
 }
