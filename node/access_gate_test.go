@@ -77,6 +77,9 @@ func TestEveryRouteOfTheAPIPassesTheGate(t *testing.T) {
 				if operation.Security != nil || operation.OperationID == "exchangeCode" { // no token, or a code in its place
 					continue
 				}
+				if operation.OperationID == "lookUpToken" { // needs no action
+					continue
+				}
 				request := gateRequests[operation.OperationID]
 				refused := func(principal string, status int, outcome string) {
 					before := entriesOf(h, principal, outcome)

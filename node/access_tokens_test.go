@@ -62,6 +62,9 @@ func TestATokenLearnsWhatItMayDoAndNothingElse(t *testing.T) {
 			wantText(t, `{"principal":"delayed","actions":["deposit","update","schedule-erase"],"fields":["`)
 		h.call("GET", "/v1/token", "", "Authorization", "Bearer token-desk").want(t, 200, "").
 			wantText(t, `{"principal":"desk","actions":["resolve"],"fields":["display_name"],"require_actor":true}`)
+		if got := entriesOf(h, "desk", "ok"); got != 1 {
+			t.Errorf("the call has %d audit entries, want 1", got)
+		}
 		h.call("GET", "/v1/token", "", "Authorization", "Bearer unknown").want(t, 401, "unauthenticated")
 	})
 }

@@ -16,7 +16,7 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// hardwareKey opens the stanza "p256tag" of c2sp.org/age, as the plugin of a hardware key does.
+// hardwareKey opens the stanza "p256tagv2" of c2sp.org/age, as the plugin of a hardware key does.
 type hardwareKey struct{ hpke.PrivateKey }
 
 func (k hardwareKey) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
@@ -24,7 +24,7 @@ func (k hardwareKey) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return hpke.Open(k.PrivateKey, hpke.HKDFSHA256(), hpke.ChaCha20Poly1305(), []byte("age-encryption.org/p256tag"), append(encapsulated, stanzas[0].Body...))
+	return hpke.Open(k.PrivateKey, hpke.HKDFSHA256(), hpke.ChaCha20Poly1305(), []byte("age-encryption.org/p256tagv2"), append(encapsulated, stanzas[0].Body...))
 }
 
 func TestAShareCanBeEncryptedToAHardwareKeyRecipient(t *testing.T) {

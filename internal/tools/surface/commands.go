@@ -64,7 +64,7 @@ type help struct {
 }
 
 var (
-	flagLine  = regexp.MustCompile(`^ +(?:-(\w), )?--([\w-]+)(?: (\w+))?(?:   .*?(?:\(default (.*)\))?)?$`)
+	flagLine  = regexp.MustCompile(`^ +(?:-(\w), )?--([\w-]+)(?:\[=true\|false\]| (\w+))?(?:   .*?(?:\(default (.*)\))?)?$`)
 	codesText = regexp.MustCompile(`(?s)Exit codes: (.*?)\.\n`)
 )
 
