@@ -10,8 +10,10 @@ import (
 )
 
 const (
-	reasonStandIn      = "is a mask, an error or ciphertext, which would replace the stored value: use an export with the true values"
-	reasonZeroReplaces = "is 0 or false in a file with masks, and so may be a mask too: use an export that is not masked"
+	reasonStandIn = "is a mask, an error or ciphertext, which would replace the stored value: use an export with the true values, " +
+		"or if it is right, change the person through the API"
+	reasonZeroReplaces = "is 0 or false in a file with masks, and so may be a mask too: use an export that is not masked, " +
+		"or if it is right, import the row from a file without masks"
 )
 
 // mayReplace reports whether a row can change the values of a stored person.

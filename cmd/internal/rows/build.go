@@ -8,11 +8,12 @@ import (
 	"unicode/utf8"
 )
 
-// setText puts text into a slot. For \N and the texts in Config.Null it leaves the slot without a value.
+// setText puts text into a slot. For the texts in Config.Null it leaves the slot without a value, and so it does for \N,
+// except in a field of JSON, which has its own null.
 func (m *mapping) setText(s *slot, text []byte) {
 	m.setExact(s, text)
-	isLiteral := m.apiForm && s.field != ""
-	if string(text) == `\N` && !isLiteral {
+	isJSONField := m.inJSON && s.field != ""
+	if string(text) == `\N` && !isJSONField {
 		s.value = nil
 	}
 	for _, null := range m.cfg.Null {
@@ -20,7 +21,7 @@ func (m *mapping) setText(s *slot, text []byte) {
 			s.value = nil
 		}
 	}
-	if !isLiteral {
+	if isLiteral := isJSONField && (m.apiForm || m.export); !isLiteral {
 		m.checkText(s)
 	}
 }
@@ -69,7 +70,7 @@ func (m *mapping) build(row *Row, noKey string) error {
 		t := &m.targets[i]
 		standIn, reason := t.findStandIn()
 		row.Masked = row.Masked || reason == reasonMask
-		if standIn != nil && !m.apiForm {
+		if standIn != nil && !m.letsPass(reason) {
 			row.Bad = append(row.Bad, Fault{row.Line, standIn.name, reason})
 			continue
 		}

@@ -25,7 +25,8 @@ type Cell struct {
 	Field int    // index in Config.Fields
 	Value []byte // text, or JSON where Raw is set
 	Raw   bool
-	// StandIn says that the value looks like a mask, an export's error or ciphertext. Only the API's form lets it pass.
+	// StandIn says that the value looks like a mask, an export's error or ciphertext. It passes in the API's form, and a mask
+	// also in a plain export.
 	StandIn bool
 }
 

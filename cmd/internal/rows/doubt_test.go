@@ -48,3 +48,14 @@ func TestADoubtfulKeyIsKeptWithOneWarning(t *testing.T) {
 	reading{"CSV", "no,email\n1.0,a@x\n2.0,b@x", rows, warning}.check(t, cfg)
 	reading{"JSON", "\n" + `{"no":1.0,"email":"a@x"}` + "\n" + `{"no":2.0,"email":"b@x"}`, rows, warning}.check(t, cfg)
 }
+
+func TestTextInJSONIsNoNullOfADatabaseAndInAnExportHasNoDoubt(t *testing.T) {
+	reading{"flat", `{"display_name":"\\N"}`, `1 : 0=\N`, nil}.check(t, config())
+	cfg := config()
+	cfg.Key = PseudonymColumn
+	for _, text := range []string{"null", "A ::: B"} {
+		reading{text, `{"display_name":"` + text + `","pseudonym":"p"}`, "1 p: 0=" + text, nil}.check(t, cfg)
+	}
+	reading{"size", `{"pseudonym":"p","address":{"S":1}}`, `1 p: 2={"S":1}`, nil}.check(t, cfg)
+	reading{"key", `{"pseudonym":"\\N","email":"a@x"}`, "line 1, column pseudonym: the member is missing…", nil}.check(t, cfg)
+}

@@ -47,6 +47,8 @@ type Config struct {
 
 	// Note is called with messages for the user about what was detected, and what may be misread.
 	Note func(text string)
+
+	mostlyPlain func() bool // see [File.mostlyPlain]
 }
 
 // Format is the kind of a text file.
@@ -68,6 +70,9 @@ type File struct {
 	isList   bool // for a command that has no flags for the format
 	slashes  backslashStats
 	open     func(raw io.Reader) (Reader, error) // reads the file's bytes as rows
+
+	masksCounted bool
+	plainLead    int // how many more plain values than masks the file has
 }
 
 var jsonStart = regexp.MustCompile(`^\s*(\{\s*["}]|\[\s*[{\]])`)
@@ -121,6 +126,7 @@ func newFile(src io.Reader, cfg Config) (*File, error) {
 		return nil, err
 	}
 	f := &File{cfg: cfg, in: in}
+	f.cfg.mostlyPlain = f.mostlyPlain
 	f.zip = bytes.HasPrefix(head(in.preview(), 2), []byte("\x1f\x8b"))
 	magic := head(f.unpacked(in.preview()), 8)
 	begins := func(text string) bool { return bytes.HasPrefix(magic, []byte(text)) }

@@ -24,7 +24,9 @@ type mapping struct {
 	targets      []target
 	text         []byte // buffer for the row's values that differ from the file's bytes
 	line         int    // of the current record
+	inJSON       bool   // the records are JSON objects
 	apiForm      bool   // the current record has the API's form, so its values mean what they say
+	export       bool   // cloakroom export wrote the current record
 }
 
 // slot is one use of a column or member, with its value in the current record.

@@ -55,6 +55,7 @@ func (u memberUse) any() bool { return u.inside || u.slots != nil }
 
 func newObjects(cfg *Config, next func() ([]byte, int, error)) *objects {
 	m := newMapping(cfg, nil)
+	m.inJSON = true
 	return &objects{mapping: m, next: next, uses: map[string]memberUse{}, found: make([]match, len(m.slots))}
 }
 
@@ -94,9 +95,11 @@ func (r *objects) Next(row *Row) error {
 	}
 	r.top, r.text, r.flat, r.fault = r.top[:0], r.text[:0], true, nil
 	r.ignored = r.ignored[:0]
+	r.export = false
 	for name, value := range members(text) {
 		r.top = append(r.top, [2][]byte{name, value})
 		r.flat = r.flat && (string(name) != "fields" || value[0] != '{')
+		r.export = r.export || string(name) == PseudonymColumn
 	}
 	r.apiForm = !r.flat
 	for _, m := range r.top {
@@ -259,7 +262,7 @@ func (r *objects) setJSON(s *slot, value []byte, row *Row) {
 		}
 	case s.json:
 		s.value, s.raw = value, true
-		if r.flat && hasDynamoType(value) {
+		if r.flat && !r.export && hasDynamoType(value) {
 			r.doubt(s, `has DynamoDB's types, such as {"M": …}`, "convert the export to plain JSON"+orAsJSON)
 		}
 	case kind == '0' && (s == r.key || (r.flat || s == r.subject || s == r.context) && !bytes.ContainsAny(value, ".eE")):

@@ -50,6 +50,31 @@ func (t *target) findStandIn() (_ *slot, reason string) {
 	return nil, ""
 }
 
+// letsPass reports whether what looks like a stand-in is a true value of the current record.
+func (m *mapping) letsPass(reason string) bool {
+	return m.apiForm || (reason == reasonMask && m.export && m.cfg.mostlyPlain())
+}
+
+// mostlyPlain reports whether the file has more plain values than masks. A masked export has none, unless somebody has edited it.
+func (f *File) mostlyPlain() bool {
+	if f.masksCounted {
+		return f.plainLead > 0
+	}
+	f.masksCounted = true // the pass below asks too, and so gets its masks as bad values
+	lead := 0
+	_ = f.Preview(func(row *Row) bool { // the import reports a read error when it gets there
+		lead -= len(row.Bad)
+		for _, cell := range row.Cells {
+			if !cell.OnlyZeros() {
+				lead++
+			}
+		}
+		return true
+	})
+	f.plainLead = lead
+	return lead > 0
+}
+
 // HasAsteriskMask reports whether a text is a mask, or JSON has a masked string.
 func HasAsteriskMask(value []byte, isJSON bool) bool {
 	if bytes.IndexByte(value, '*') < 0 {

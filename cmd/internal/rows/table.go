@@ -104,7 +104,6 @@ type table struct {
 	columns []int       // of each slot
 	unnamed []int       // columns that must stay empty
 	marked  func() bool // every text cell begins with an apostrophe
-	export  bool        // cloakroom export wrote the file
 
 	last    tableRecord // the latest from src
 	endLine int         // its last line
@@ -112,7 +111,8 @@ type table struct {
 }
 
 func newTable(src records, h *header, cfg *Config, marked func() bool) *table {
-	t := &table{mapping: newMapping(cfg, h.names), src: src, header: h, marked: marked, export: slices.Contains(h.names, PseudonymColumn)}
+	t := &table{mapping: newMapping(cfg, h.names), src: src, header: h, marked: marked}
+	t.export = slices.Contains(h.names, PseudonymColumn)
 	t.targets = slices.DeleteFunc(t.targets, func(t target) bool { return h.find(t.from[0].slots[0].name) == nil })
 	t.slots = slices.DeleteFunc(t.slots, func(s *slot) bool { return h.find(s.name) == nil })
 	for _, s := range t.slots {
