@@ -75,7 +75,7 @@ var (
 
 // The reasons of faults that more than one reader gives.
 const (
-	reasonNotUTF8   = "not valid UTF-8: name the file's encoding with --encoding, as in windows-1252"
+	reasonNotUTF8   = "not valid UTF-8: name the file's encoding with --encoding"
 	reasonNoKey     = "the cell is empty, and it must name the row"
 	reasonCellError = "is the error of a formula: correct the cell"
 	reasonNotJSON   = "not a JSON value, and the field takes one: store text with --field FIELD.MEMBER=COLUMN"

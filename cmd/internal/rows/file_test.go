@@ -111,8 +111,9 @@ func TestTextIsUTF8OrWhatItsMarkOrTheUserSays(t *testing.T) {
 	const central, wide = "no,display_name\n1,Ada\n2,Kova\xe8i\xe6\n", "n\x00o\x00,\x00e\x00m\x00a\x00i\x00l\x00\n\x001\x00,\x00\xe9\x00"
 	for _, test := range []struct{ file, encoding, want string }{
 		{central, "", "line 3 is not UTF-8"},
-		{central, "", "add --encoding windows-1252, or convert it:\n  iconv -f windows-1252 -t utf-8 < FILE"},
-		{zipped(central), "", "gunzip < FILE | iconv"},
+		{central, "", "\n  add --encoding windows-1250  # Croatian, "},
+		{central, "", "\n  add --encoding windows-1252  # Dutch, "},
+		{zipped("\xff\xfe\x00\x00n\x00\x00\x00"), "", "gunzip < FILE | iconv"},
 		{central, "windows-1250", "2: 0=Kovačić"},
 		{charset.Mark + central, "windows-1250", "byte order mark says so: correct that line"},
 		{"[{\"no\":1},\n{\"no\":\"\xe9\"}]", "", "line 2 is not UTF-8"},
@@ -195,4 +196,21 @@ func FuzzFile(f *testing.F) {
 			file.Preview(func(*Row) bool { return true })
 		}
 	})
+}
+
+func TestAListIsOfferedACommandForEachCommonEncoding(t *testing.T) {
+	_, err := listed("city,id\nK\xf6ln,<id>\n")
+	if err == nil {
+		t.Fatal("the list is read")
+	}
+	commands := strings.Split(err.Error(), "\n")[1:]
+	if len(commands) < 3 {
+		t.Errorf("got %v, want a choice", err)
+	}
+	for _, command := range commands {
+		name, languages, _ := strings.Cut(strings.TrimPrefix(command, "  iconv -f "), " -t utf-8 < FILE > utf8.txt  # ")
+		if charset.Named(name) == nil || languages == "" {
+			t.Errorf("%q lacks an encoding or its languages", command)
+		}
+	}
 }

@@ -57,22 +57,45 @@ func (t *textReader) Read(p []byte) (n int, err error) {
 // encodingError refuses the file for a line that is not UTF-8. It advises only what can work for this file and command.
 func (f *File) encodingError(line int) error {
 	top := string(head(f.unpacked(f.in.preview()), 4))
-	name := "windows-1252"
-	condition := "Correct that line, or if the whole file is in windows-1252 (Western Europe; Central Europe has windows-1250),"
 	switch zero := strings.IndexByte(top, 0); {
 	case strings.HasPrefix(top, charset.Mark):
 		return fmt.Errorf("line %d %w, although the file's byte order mark says so: correct that line", line, ErrEncoding)
 	case top == "\xff\xfe\x00\x00", top == "\x00\x00\xfe\xff":
 		return fmt.Errorf("line %d %w, but UTF-32. Convert the file:\n  %s", line, ErrEncoding, f.iconv("utf-32"))
 	case zero >= 0:
-		name = []string{"utf-16be", "utf-16le"}[zero%2]
-		condition = "If the file is UTF-16 without a byte order mark,"
+		name := []string{"utf-16be", "utf-16le"}[zero%2]
+		return fmt.Errorf("line %d %w. If the file is UTF-16 without a byte order mark:\n  %s", line, ErrEncoding, f.remedy(name))
 	}
-	remedy := "add --encoding " + name + ", or convert it"
+	var choices strings.Builder
+	for _, e := range commonEncodings {
+		fmt.Fprintf(&choices, "\n  %s  # %s", f.remedy(e.name), e.languages)
+	}
+	return fmt.Errorf("line %d %w. Correct that line, or choose the file's encoding by its language. "+
+		"A wrong one garbles names without an error:%s", line, ErrEncoding, choices.String())
+}
+
+// commonEncodings are those in which Windows saves text.
+var commonEncodings = []struct{ name, languages string }{
+	{"windows-1250", "Croatian, Czech, Hungarian, Polish, Romanian, Slovak, Slovene"},
+	{"windows-1251", "Bulgarian, Russian, Serbian in Cyrillic, Ukrainian"},
+	{"windows-1252", "Dutch, English, French, German, Italian, Nordic languages, Portuguese, Spanish"},
+	{"windows-1253", "Greek"},
+	{"windows-1254", "Turkish"},
+	{"windows-1255", "Hebrew"},
+	{"windows-1256", "Arabic, Persian"},
+	{"windows-1257", "Estonian, Latvian, Lithuanian"},
+	{"shift_jis", "Japanese"},
+	{"euc-kr", "Korean"},
+	{"gbk", "simplified Chinese"},
+	{"big5", "traditional Chinese"},
+}
+
+// remedy says how the command can read the file in an encoding.
+func (f *File) remedy(encoding string) string {
 	if f.isList {
-		remedy = "convert it"
+		return f.iconv(encoding)
 	}
-	return fmt.Errorf("line %d %w. %s %s:\n  %s", line, ErrEncoding, condition, remedy, f.iconv(name))
+	return "add --encoding " + encoding
 }
 
 // iconv returns a command that converts the file to UTF-8.
