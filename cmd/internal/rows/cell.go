@@ -25,8 +25,8 @@ var (
 // spreadsheet, and marks values that a program has damaged as bad.
 func (t *table) setCell(s *slot, cell []byte) {
 	s.isText = false
+	cell = unguardFormulas(cell)
 	if t.export {
-		cell = unguardFormulas(cell)
 		if value, ok := t.exportedValue(s, cell); ok {
 			t.setExact(s, value)
 			return

@@ -17,7 +17,10 @@ const (
 
 var (
 	innerFormula   = regexp.MustCompile(`([` + cellEnds + `][\s\pZ"]*)([` + formulaSigns + `])`)
-	guardedFormula = regexp.MustCompile(formulaGuard + `([` + formulaSigns + `])`)
+	guardedFormula = regexp.MustCompile(`([` + cellEnds + `][\s\pZ"]*)` + formulaGuard + `([` + formulaSigns + `])`)
+	// plainBullet matches a line of a list that has only words and numbers. It can call no function and no program. Nor can it
+	// take one from the next cell, because it does not end with an operator.
+	plainBullet = regexp.MustCompile(`^\n[\n ]*- [\pL\pM\pN ,.-]*[\pL\pM\pN]\.?(\n|$)`)
 )
 
 // GuardFormulas keeps each later part of a cell from becoming a formula. Quotes cannot do that: a spreadsheet that
@@ -26,7 +29,17 @@ func GuardFormulas(cell []byte) []byte {
 	if !bytes.ContainsAny(cell, cellEnds) {
 		return cell
 	}
-	return innerFormula.ReplaceAll(cell, []byte("${1}"+formulaGuard+"${2}"))
+	var guarded []byte
+	done := 0
+	for _, match := range innerFormula.FindAllSubmatchIndex(cell, -1) {
+		start, sign := match[0], match[4]
+		if !plainBullet.Match(cell[start:]) {
+			guarded = append(guarded, cell[done:sign]...)
+			guarded = append(guarded, formulaGuard...)
+			done = sign
+		}
+	}
+	return append(guarded, cell[done:]...)
 }
 
 // GuardDoubtful marks a stored value that an import would otherwise reject as doubtful, such as null or 4711.0.
@@ -49,10 +62,10 @@ func (t *table) exportedValue(s *slot, cell []byte) (value []byte, ok bool) {
 	return trim(value), ok && NeedsApostrophe(cell) && !t.marked()
 }
 
-// unguardFormulas undoes [GuardFormulas].
+// unguardFormulas undoes [GuardFormulas]. It serves every table, because a left join need not have the column pseudonym.
 func unguardFormulas(cell []byte) []byte {
 	if !bytes.Contains(cell, []byte(formulaGuard)) {
 		return cell
 	}
-	return guardedFormula.ReplaceAll(cell, []byte("${1}"))
+	return guardedFormula.ReplaceAll(cell, []byte("${1}${2}"))
 }

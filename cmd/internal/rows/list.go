@@ -145,6 +145,9 @@ func findIDHeader(src records) header {
 func (l *List) Next() (cells [][]byte, line int, err error) {
 	for {
 		cells, line, _, err = l.src.Record()
+		for i, cell := range cells {
+			cells[i] = unguardFormulas(cell)
+		}
 		_, bad := err.(*Fault)
 		switch {
 		case line <= l.headerLine && (err == nil || bad):
