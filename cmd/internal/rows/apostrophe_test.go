@@ -53,6 +53,8 @@ func TestAnExportLosesOnlyTheApostropheThatItAdded(t *testing.T) {
 	for _, r := range []reading{
 		{"formula", top + "p,'+4930\nq,''+4930\nr,'=A1", "2 p: 0=+4930; 3 q: 0='+4930; 4 r: 0==A1", nil},
 		{"number", top + "p,'02134", strayApostrophe, nil},
+		{"a guard", top + "p,\"\t''69\"", "2 p: 0='69", nil},
+		{"another program's tab", top + "p,\"\t'69\"\nq,\"\t't Hooft\"\nr,Ada", strayApostrophe + "; 3 q: 0='t Hooft; 4 r: 0=Ada", nil},
 	} {
 		r.check(t, cfg)
 	}

@@ -44,17 +44,22 @@ func GuardFormulas(cell []byte) []byte {
 
 // GuardDoubtful marks a stored value that an import would otherwise reject as doubtful, such as null or 4711.0.
 func GuardDoubtful(value []byte, isJSON bool) []byte {
-	marked := bytes.HasPrefix(value, []byte("'")) && !elided.Match(value)
-	doubtful := isJoined(value) || !isJSON && (marked || string(value) == "null" || floated.Match(value))
-	if !doubtful || NeedsApostrophe(value) {
+	if !needsGuard(value, isJSON) {
 		return value
 	}
 	return append([]byte(formulaGuard), value...)
 }
 
-// exportedValue returns the value of a cell that an export has marked at its start.
+func needsGuard(value []byte, isJSON bool) bool {
+	marked := bytes.HasPrefix(value, []byte("'")) && !elided.Match(value)
+	doubtful := isJoined(value) || !isJSON && (marked || string(value) == "null" || floated.Match(value))
+	return doubtful && !NeedsApostrophe(value)
+}
+
+// exportedValue returns the value of a cell that an export has marked at its start. A mark counts only where an export would
+// write one, because other programs also put a tab before text.
 func (t *table) exportedValue(s *slot, cell []byte) (value []byte, ok bool) {
-	if value, ok = bytes.CutPrefix(cell, []byte(formulaGuard)); ok && s.field != "" {
+	if value, ok = bytes.CutPrefix(cell, []byte(formulaGuard)); ok && s.field != "" && needsGuard(value, false) {
 		return trim(value), true
 	}
 	cell = trim(cell)
