@@ -113,6 +113,7 @@ var hints = []struct {
 	hint string
 }{
 	{cloakroom.ErrOutcomeUnknown, "It may or may not have been done: check the current state, and repeat the command if necessary. Repeating is safe for erase, restrict, hold, import --key, and all nodes and principals commands."},
+	{importer.ErrOthersStored, "Copy the lines that the map lacks to a new file, correct them, and import only that. Without --key or --id, a second run of this file would store the others twice."},
 	{importer.ErrRejected, "Correct the rows and import the file again; with --key, rows that are already imported are skipped, even if they have changed. --skip-bad-values imports a person without their bad values."},
 	{importer.ErrUntied, "The import stored or skipped these rows, and only their sources are not tied. Correct the sources, and remove erased people from the file; with --key, the same command then ties the others. " +
 		"If a source belongs to another person, as when two rows have it, the row may now be a copy that survives their erasure: " +

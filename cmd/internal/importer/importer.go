@@ -140,6 +140,9 @@ var ErrRejected = errors.New("some rows were rejected")
 // ErrStrict means that a bad row stopped a strict import.
 var ErrStrict = errors.New("a row was rejected and the import is strict")
 
+// ErrOthersStored joins ErrRejected or ErrStrict if a second run would store people twice, because the rows have no key.
+var ErrOthersStored = errors.New("other rows are stored")
+
 // ErrUnmapped means that the map could not be written.
 var ErrUnmapped = errors.New("some stored rows are missing from the map")
 
@@ -300,6 +303,9 @@ func (imp *Importer) Run(ctx context.Context) (Summary, error) {
 		err = ErrRejected
 	} else if err == nil && summary.Untied > 0 {
 		err = ErrUntied
+	}
+	if imp.cfg.Key == "" && summary.Deposited > 0 && (errors.Is(err, ErrRejected) || errors.Is(err, ErrStrict)) {
+		err = fmt.Errorf("%w; %w", err, ErrOthersStored)
 	}
 	if complete && imp.cfg.Journal != nil {
 		imp.noteMap(&summary)
