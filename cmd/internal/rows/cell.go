@@ -75,6 +75,11 @@ func nullWord(text []byte) bool {
 	return false
 }
 
+// pythonWord reports whether text is what Python's str makes of a missing value. It can also be a name or an answer.
+func pythonWord(text []byte) bool {
+	return string(text) == "nan" || string(text) == "None" || string(text) == "NaT"
+}
+
 func isCellError(text []byte) bool { return len(text) > 0 && text[0] == '#' && cellError.Match(text) }
 
 // Rounded reports whether text has the form 1.23457E+11.

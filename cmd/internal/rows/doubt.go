@@ -28,7 +28,8 @@ func (m *mapping) doubt(s *slot, cause, remedy string) {
 
 // checkText doubts a text that a program has written in place of no value, or of several.
 func (m *mapping) checkText(s *slot) {
-	if string(s.value) == "null" && s.takesText() && !slices.Contains(m.cfg.Null, "") {
+	isWord := string(s.value) == "null" || (s == m.key && (nullWord(s.value) || pythonWord(s.value)))
+	if isWord && s.takesText() && !slices.Contains(m.cfg.Null, "") {
 		m.doubt(s, "is a program's word for a missing value", "give --null null, or keep it with --null ''")
 	}
 	if isJoined(s.value) {

@@ -59,3 +59,13 @@ func TestTextInJSONIsNoNullOfADatabaseAndInAnExportHasNoDoubt(t *testing.T) {
 	reading{"size", `{"pseudonym":"p","address":{"S":1}}`, `1 p: 2={"S":1}`, nil}.check(t, cfg)
 	reading{"key", `{"pseudonym":"\\N","email":"a@x"}`, "line 1, column pseudonym: the member is missing…", nil}.check(t, cfg)
 }
+
+func TestAKeyThatIsAWordForNoValueIsKeptWithAWarning(t *testing.T) {
+	cfg := config()
+	cfg.Key = "no"
+	warning := []string{"warning: line 2, column no: is a program's word for a missing value"}
+	for _, key := range []string{"null", "NULL", "NaN", "nan"} {
+		reading{key, "no,email\n" + key + ",a@x", "2 " + key + ": 1=a@x", warning}.check(t, cfg)
+		reading{key, "\n" + `{"no":"` + key + `","email":"a@x"}`, "2 " + key + ": 1=a@x", warning}.check(t, cfg)
+	}
+}
