@@ -14,6 +14,8 @@ const (
 		"or if it is right, change the person through the API"
 	reasonZeroReplaces = "is 0 or false in a file with masks, and so may be a mask too: use an export that is not masked, " +
 		"or if it is right, import the row from a file without masks"
+	reasonMissingReplaces = "is a program's word for a missing value, which would replace the stored one: " +
+		"name it with --null TEXT, or keep it with --null ''"
 )
 
 // mayReplace reports whether a row can change the values of a stored person.
@@ -38,12 +40,16 @@ func (imp *Importer) findMask() (found bool) {
 // they become bad values. A deposit may be for a new person, so there it marks the item for [Importer.rejectMasked].
 func (imp *Importer) guardStored(row *rows.Row, entry *item) {
 	row.Cells = slices.DeleteFunc(row.Cells, func(cell rows.Cell) bool {
-		reason := reasonStandIn
-		if !cell.StandIn {
-			if !cell.OnlyZeros() || !row.Masked && !imp.fileHasMask() {
-				return false
-			}
+		var reason string
+		switch {
+		case cell.StandIn:
+			reason = reasonStandIn
+		case cell.MaybeMissing:
+			reason = reasonMissingReplaces
+		case cell.OnlyZeros() && (row.Masked || imp.fileHasMask()):
 			reason = reasonZeroReplaces
+		default:
+			return false
 		}
 		fault := rows.Fault{Line: row.Line, Column: imp.cfg.Fields[cell.Field].Column, Reason: reason}
 		if imp.cfg.Update == nil {

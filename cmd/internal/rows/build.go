@@ -88,6 +88,7 @@ func (m *mapping) build(row *Row, noKey string) error {
 			cell := &row.Cells[len(row.Cells)-1] // filled in place, which is faster than a copy
 			cell.Field, cell.Value, cell.Raw = t.field, value, m.cfg.JSON[t.field]
 			cell.StandIn = standIn != nil
+			cell.MaybeMissing = m.cfg.KeyIsID && m.maybeMissing(t)
 		}
 	}
 	return nil

@@ -28,6 +28,8 @@ type Cell struct {
 	// StandIn says that the value looks like a mask, an export's error or ciphertext. It passes in the API's form, and a mask
 	// also in a plain export.
 	StandIn bool
+	// MaybeMissing says that the value may be a program's word for none, such as nan. It is set only with Config.KeyIsID.
+	MaybeMissing bool
 }
 
 // Row is one subject of a file.

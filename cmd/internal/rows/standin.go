@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json/jsontext"
 	"regexp"
+	"slices"
 
 	"cloakroom/client/sealed"
 )
@@ -48,6 +49,22 @@ func (t *target) findStandIn() (_ *slot, reason string) {
 		}
 	}
 	return nil, ""
+}
+
+// maybeMissing reports whether a slot of the field has a word for no value that is taken as text.
+func (m *mapping) maybeMissing(t *target) bool {
+	if m.apiForm || slices.Contains(m.cfg.Null, "") {
+		return false
+	}
+	for i := range t.from {
+		for _, s := range t.from[i].slots {
+			inForeignJSON := m.inJSON && !m.export && (nullWord(s.value) || string(s.value) == `\N`)
+			if inForeignJSON || pythonWord(s.value) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // letsPass reports whether what looks like a stand-in is a true value of the current record.
