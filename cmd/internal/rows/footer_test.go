@@ -218,3 +218,13 @@ func FuzzFooter(f *testing.F) {
 		}
 	})
 }
+
+func TestALabelWithAFigureIsDoubtfulInAnyLanguage(t *testing.T) {
+	for _, text := range []string{"Ukupno: 2", "Stand: 01.01.2027", "Всего строк:2", "合計：2", "Mis à jour : 1 janv. 2027", "As of: Jan 4 2027"} {
+		checkReports(t, "", []reading{{text, text + ",,\n", "Ada" + doubts(3), nil}})
+	}
+	checkReports(t, "", []reading{
+		{"no figure", "Attn: Eve,,\n", "Ada; 3 : 0=Attn: Eve", nil},
+		{"with an address", "Room: 2,r@x,\n", "Ada; 3 : 0=Room: 2 1=r@x", nil},
+	})
+}

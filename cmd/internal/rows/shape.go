@@ -71,6 +71,8 @@ func (t *table) shapeOfCell(r *tableRecord, column int, apart bool) shape {
 		return notice
 	case hasCount:
 		return doubtful
+	case column == 0 && bytes.ContainsAny(cell, ":：") && labelledFigure.Match(cell):
+		return loneText
 	case len(t.header.names) == 1, !standsOut, isIdentifier(cell):
 		return person
 	case r.err != nil && bytes.ContainsAny(cell, ";\t|"): // a row with another separator

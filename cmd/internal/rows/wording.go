@@ -31,6 +31,9 @@ var (
 	// groupHeading matches the end of a heading such as "Belgium (2)".
 	groupHeading = regexp.MustCompile(` \(\d+\)$`)
 
+	// labelledFigure matches words, a colon, and a number or a date, in any language.
+	labelledFigure = regexp.MustCompile(`^\pL[\pL\pM\pZ.'’-]*[:：]\pZ*(\pL+\.? )?\pN[\pL\pN\pZ.,:/+-]*$`)
+
 	// countLine matches what a database prints below a result.
 	countLine = regexp.MustCompile(`^` + countText + `\.?$|^\((?i:` + countText + `)( \pL+)?\)$|` +
 		`^(?i:` + countText + ` (affected|selected|returned|fetched|found|exported|in set))\b`)
