@@ -129,7 +129,7 @@ func (f *csvFeed) Read(p []byte) (int, error) {
 		}
 		f.size += len(text)
 		if f.size > f.limit {
-			return 0, tooLong(f.start)
+			return 0, fmt.Errorf("%w, or close its quote", tooLong(f.start, "the record"))
 		}
 		f.latest = text
 		f.unread = text

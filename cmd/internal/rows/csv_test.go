@@ -116,7 +116,7 @@ func TestAnOverlongRecordIsRefusedWithoutReadingItAll(t *testing.T) {
 		{"{}\n{\"email\":\"", "x", long},
 		{"[{},\n{\"email\":\"", "x", long},
 		{"{\"users\":[\n{\"email\":[", "1,", long},
-		{"{\n\"note\":\"", "x", long},
+		{"{\n\"note\":\"", "x", "line 2: a string has more than 1 MiB"},
 		{"[{},\n{\"email\":", "[", deep},
 		{"{\n\"note\":", "[", deep},
 	} {
@@ -126,7 +126,7 @@ func TestAnOverlongRecordIsRefusedWithoutReadingItAll(t *testing.T) {
 		}
 	}
 	quoted := io.MultiReader(strings.NewReader("\n\""), &endless{text: "x\n"})
-	if _, _, _, err := newCSV(quoted, ',', MaxRecord, nil).Record(); err == nil || !strings.Contains(err.Error(), long) {
+	if _, _, _, err := newCSV(quoted, ',', MaxRecord, nil).Record(); err == nil || !strings.Contains(err.Error(), long+": shorten or remove it, or close its quote") {
 		t.Errorf("an unclosed quote: got %v", err)
 	}
 	fits := "\"" + strings.Repeat("x", MaxRecord-3) + "\"\n"

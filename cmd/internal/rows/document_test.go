@@ -102,3 +102,19 @@ func TestAPartOfAnExportFailsAtTheEndOfALongPipe(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestBrokenJSONIsRefusedWithItsCause(t *testing.T) {
+	const broken = "line 1: the JSON is broken or cut off at byte 8 of the line: correct it there, or export it again"
+	for _, test := range []struct{ name, file, want string }{
+		{"one line", `{"avg":NaN,` + users + `}`, broken},
+		{"a person on each line", `{"avg":NaN,"users":[` + "\n{\"no\":1}\n]}", broken},
+		{"a first person on the first line", `{"avg":NaN,"users":[{"no":1},` + "\n{\"no\":2}\n]}", broken},
+		{"a later line", "{\n\"avg\": NaN,\n" + users + "}", strings.Replace(broken, "line 1", "line 2", 1)},
+		{"NDJSON", `{"no":2,` + users + `,"avg":NaN}` + "\n" + `{"no":1,"display_name":"Ada"}`, "line 1: " + reasonSyntax + "; " + ada},
+		{"a long string", `{` + users + `,"logo":"` + strings.Repeat("x", 5*MaxRecord) + `"}`, "line 1: a string has more than 1 MiB: shorten or remove it"},
+	} {
+		if got := content(t, test.file, config()); got != test.want {
+			t.Errorf("%s: got %q, want %q", test.name, got, test.want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package rows
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -12,7 +13,8 @@ var (
 	phpMyAdminStart = regexp.MustCompile(`^\s*\[\s*\{\s*"type"\s*:\s*"header"\s*,\s*"version"`)
 	arrayStart      = regexp.MustCompile(`^\s*\[\s*[{\]]`)
 	objectStart     = regexp.MustCompile(`^\s*\{`)
-	indentedStart   = regexp.MustCompile(`^\s*\{\s*\n`)
+	// continuedLine matches the end of a line that a document continues in the next one.
+	continuedLine = regexp.MustCompile(`([\[{]|\},)$`)
 )
 
 // examineJSON finds out where the people are in a JSON file. It reads all of it, so that a broken file,
@@ -23,7 +25,7 @@ func (f *File) examineJSON() error {
 	switch {
 	case l.list != "":
 	case l.tables, objectStart.Match(top):
-		return f.examineDocument(l, indentedStart.Match(top))
+		return f.examineDocument(l)
 	case arrayStart.Match(top):
 		l.flat = true
 	default:
@@ -33,7 +35,7 @@ func (f *File) examineJSON() error {
 }
 
 // examineDocument reads the first object, which either holds the list or is the first person.
-func (f *File) examineDocument(l layout, indented bool) error {
+func (f *File) examineDocument(l layout) error {
 	w := f.walkJSON(f.in.preview(), l)
 	_, err := w.step()
 	firstLine := w.line
@@ -43,7 +45,7 @@ func (f *File) examineDocument(l layout, indented bool) error {
 	list, unclear := w.choose()
 	isAlone := l.tables || err != nil || w.decoder.PeekKind() == 0
 	switch {
-	case unlessEnd(err) != nil && (list != "" || indented || l.tables):
+	case unlessEnd(err) != nil && (l.tables || !f.hasObjectLine()):
 		return err
 	case unlessEnd(err) != nil:
 		return f.useLines("") // a broken first line is only a bad row
@@ -66,6 +68,20 @@ func (f *File) examineDocument(l layout, indented bool) error {
 		return f.useLines(advice)
 	}
 	return f.examineLayout(layout{flat: true}, advice)
+}
+
+// hasObjectLine tells NDJSON whose first line is broken from a broken document: a whole object follows on a line of its own.
+func (f *File) hasObjectLine() bool {
+	lines := newLineReader(f.text(f.in.preview()), MaxRecord)
+	for {
+		text, _, err := lines.nextFilled()
+		if err != nil || continuedLine.Match(text) {
+			return false
+		}
+		if text[0] == '{' && jsontext.Value(text).IsValid() {
+			return true
+		}
+	}
 }
 
 func (f *File) examineLayout(l layout, advice string) error {

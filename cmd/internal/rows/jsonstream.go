@@ -22,6 +22,7 @@ type jsonStream struct {
 	pending []byte // what the decoder has read and not yet returned
 	offset  int64  // of pending
 	line    int    // of pending, from 1
+	column  int    // how many bytes of that line precede pending
 	readErr error
 }
 
@@ -47,6 +48,10 @@ func (s *jsonStream) Read(p []byte) (int, error) {
 func (s *jsonStream) advance(offset int64) {
 	n := min(max(int(offset-s.offset), 0), len(s.pending))
 	s.line += bytes.Count(s.pending[:n], []byte("\n"))
+	s.column += n
+	if end := bytes.LastIndexByte(s.pending[:n], '\n'); end >= 0 {
+		s.column = n - end - 1
+	}
 	s.pending = s.pending[n:]
 	s.offset += int64(n)
 }
@@ -55,7 +60,7 @@ func (s *jsonStream) advance(offset int64) {
 func (s *jsonStream) token() (jsontext.Token, error) {
 	token, err := s.decoder.ReadToken()
 	if err != nil {
-		return token, s.explain(err)
+		return token, s.explain(err, "a string")
 	}
 	s.advance(s.decoder.InputOffset())
 	return token, nil
@@ -65,14 +70,14 @@ func (s *jsonStream) token() (jsontext.Token, error) {
 func (s *jsonStream) value() (text []byte, line int, err error) {
 	text, err = s.decoder.ReadValue()
 	if err != nil {
-		err = s.explain(err)
+		err = s.explain(err, "the record")
 		return nil, s.line, err
 	}
 	end := s.decoder.InputOffset()
 	s.advance(end - int64(len(text)))
 	line = s.line
 	if len(text) > MaxRecord {
-		return nil, line, tooLong(line)
+		return nil, line, tooLong(line, "the record")
 	}
 	s.advance(end)
 	return text, line, nil
@@ -94,13 +99,13 @@ func (s *jsonStream) ahead(size int) []byte {
 	return slices.Concat(s.pending[:min(len(s.pending), size)], more[:min(len(more), max(size-len(s.pending), 0))])
 }
 
-// explain replaces an error of the decoder, which may quote the file.
-func (s *jsonStream) explain(err error) error {
+// explain replaces an error of the decoder, which may quote the file. what names the thing that was being read.
+func (s *jsonStream) explain(err error, what string) error {
 	var syntax *jsontext.SyntacticError
 	switch {
 	case errors.Is(err, errLongValue):
 		s.advance(s.offset + int64(len(s.pending)-len(bytes.TrimLeft(s.pending, ",: \t\r\n"))))
-		return tooLong(s.line)
+		return tooLong(s.line, what)
 	case errors.Is(err, s.readErr): // jsontext wraps it in a syntax error
 		return s.readErr
 	case errors.As(err, &syntax):
@@ -108,7 +113,7 @@ func (s *jsonStream) explain(err error) error {
 		if syntax.Err.Error() == "exceeded max depth" { // jsontext does not export this error
 			return fmt.Errorf("line %d: the JSON is nested more than %d levels deep: remove that value", s.line, maxJSONDepth)
 		}
-		return fmt.Errorf("line %d: the JSON is broken or cut off: correct it there, or export it again", s.line)
+		return fmt.Errorf("line %d: the JSON is broken or cut off at byte %d of the line: correct it there, or export it again", s.line, s.column+1)
 	}
 	return err
 }

@@ -140,7 +140,7 @@ func (r *lineReader) next() ([]byte, error) {
 	err := r.scanner.Err()
 	switch {
 	case errors.Is(err, bufio.ErrTooLong):
-		return nil, tooLong(r.line + 1)
+		return nil, tooLong(r.line+1, "the record")
 	case found && (err == nil || text[len(text)-1] == '\n'): // a read error may have cut the line off
 		r.line++
 		r.offset += int64(len(text))
@@ -160,8 +160,8 @@ func (r *lineReader) nextFilled() (text []byte, line int, err error) {
 	return text, r.line, err
 }
 
-func tooLong(line int) error {
-	return fmt.Errorf("line %d: the record has more than %d MiB: shorten or remove it, or close its quote", line, MaxRecord>>20)
+func tooLong(line int, what string) error {
+	return fmt.Errorf("line %d: %s has more than %d MiB: shorten or remove it", line, what, MaxRecord>>20)
 }
 
 // examineLines reads a text of lines once, so that a bad one is refused before any row is stored.
