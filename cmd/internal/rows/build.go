@@ -70,7 +70,7 @@ func (m *mapping) build(row *Row, noKey string) error {
 		t := &m.targets[i]
 		standIn, reason := t.findStandIn()
 		row.Masked = row.Masked || reason == reasonMask
-		if standIn != nil && !m.letsPass(reason) {
+		if standIn != nil && !m.letsPass(t.field, reason) {
 			row.Bad = append(row.Bad, Fault{row.Line, standIn.name, reason})
 			continue
 		}

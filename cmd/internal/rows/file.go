@@ -48,7 +48,7 @@ type Config struct {
 	// Note is called with messages for the user about what was detected, and what may be misread.
 	Note func(text string)
 
-	mostlyPlain func() bool // see [File.mostlyPlain]
+	mostlyPlain func(field int) bool // see [File.mostlyPlain]
 }
 
 // Format is the kind of a text file.
@@ -71,8 +71,8 @@ type File struct {
 	slashes  backslashStats
 	open     func(raw io.Reader) (Reader, error) // reads the file's bytes as rows
 
-	masksCounted bool
-	plainLead    int // how many more plain values than masks the file has
+	plainLead []int // how many more plain values than masks each field has; nil until a mask is found
+	counting  bool  // plainLead is being filled
 }
 
 var jsonStart = regexp.MustCompile(`^\s*(\{\s*["}]|\[\s*[{\]])`)

@@ -68,28 +68,34 @@ func (m *mapping) maybeMissing(t *target) bool {
 }
 
 // letsPass reports whether what looks like a stand-in is a true value of the current record.
-func (m *mapping) letsPass(reason string) bool {
-	return m.apiForm || (reason == reasonMask && m.export && m.cfg.mostlyPlain())
+func (m *mapping) letsPass(field int, reason string) bool {
+	return m.apiForm || (reason == reasonMask && m.export && m.cfg.mostlyPlain(field))
 }
 
-// mostlyPlain reports whether the file has more plain values than masks. A masked export has none, unless somebody has edited it.
-func (f *File) mostlyPlain() bool {
-	if f.masksCounted {
-		return f.plainLead > 0
+// mostlyPlain reports whether a field has more plain values than masks. In a masked export it has none, unless somebody has
+// edited the file.
+func (f *File) mostlyPlain(field int) bool {
+	if f.counting {
+		return true // the count needs the masks as cells
 	}
-	f.masksCounted = true // the pass below asks too, and so gets its masks as bad values
-	lead := 0
-	_ = f.Preview(func(row *Row) bool { // the import reports a read error when it gets there
-		lead -= len(row.Bad)
-		for _, cell := range row.Cells {
-			if !cell.OnlyZeros() {
-				lead++
-			}
+	if f.plainLead == nil {
+		f.plainLead = make([]int, len(f.cfg.Fields))
+		f.counting = true
+		_ = f.Preview(f.countPlain) // the import reports a read error when it gets there
+		f.counting = false
+	}
+	return f.plainLead[field] > 0
+}
+
+func (f *File) countPlain(row *Row) bool {
+	for _, cell := range row.Cells {
+		if cell.StandIn {
+			f.plainLead[cell.Field]--
+		} else if !cell.OnlyZeros() {
+			f.plainLead[cell.Field]++
 		}
-		return true
-	})
-	f.plainLead = lead
-	return lead > 0
+	}
+	return true
 }
 
 // HasAsteriskMask reports whether a text is a mask, or JSON has a masked string.
