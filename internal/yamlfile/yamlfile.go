@@ -32,6 +32,9 @@ var (
 	version    = regexp.MustCompile(`(?m)^%YAML 1\.2\b`)
 	tabbedLine = regexp.MustCompile(`(?m)^ *\t[ \t]*([#{]|$)`)
 
+	// noBreakSpace matches a key that has a no-break space after its colon, as in text from a web page.
+	noBreakSpace = regexp.MustCompile(`(?m)^[ -]*[\w.-]+:\x{a0}`)
+
 	libraryPrefix = regexp.MustCompile(`^yaml: (line \d+: )?`)
 	validKey      = regexp.MustCompile(`^[\w.-]{1,64}$`)
 )
@@ -53,7 +56,7 @@ func Parse(text []byte, tags ...string) (*yaml.Node, *Error) {
 	found, err := documents(text)
 	switch {
 	case err != nil:
-		return nil, &Error{lineOf(err, text), explain(err)}
+		return nil, syntaxError(err, text)
 	case len(found) == 0:
 		return &yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{{Kind: yaml.ScalarNode, Tag: "!!null", Line: 1}}}, nil
 	case len(found) > 1:
@@ -82,6 +85,15 @@ func documents(text []byte) (found []*yaml.Node, _ error) {
 		}
 	}
 	return found, nil
+}
+
+// syntaxError names the line and the cause of err. The library stumbles over a no-break space only in a later line.
+func syntaxError(err error, text []byte) *Error {
+	if at := noBreakSpace.FindIndex(text); at != nil {
+		line := bytes.Count(text[:at[0]], []byte("\n")) + 1
+		return &Error{line, "has a no-break space: use an ordinary one after the colon"}
+	}
+	return &Error{lineOf(err, text), explain(err)}
 }
 
 // lineOf returns the first line up to which text has the syntax error err. The library itself names no line, or one

@@ -51,6 +51,7 @@ func TestAnErrorHasItsLineAndNothingOfTheFile(t *testing.T) {
 		"a: 1\nb: { c:hunter }":               "line 2: want a plain key",
 		"a: 1\n!env b: hunter":                "line 2: want a plain key",
 		"a: !env { b: hunter }":               "line 1: this tag",
+		"# c\na:\u00a0hunter\nb: 1":           "line 2: has a no-break space",
 		"a: 1\nb: hunter\x01\nc: 1":           "line 2: this is not YAML",
 		"a: 1\nb: { c: hunter\nd: 1":          "line 2: this is not YAML",
 		"a:\n  b: 1\n  c: 2\n d: hunter":      "line 4: this is not YAML",
