@@ -28,17 +28,17 @@ func TestNoMessageIsARawErrorOfGo(t *testing.T) {
 	raw := regexp.MustCompile(`\b(open|read|mkdir|stat) /|strconv|time: |EOF|dial |context |x509|tls:|net/http|parse error|\x1b`)
 	get, folder := "get "+firstID+" --timeout 1s --addr ", t.TempDir()
 	for args, want := range map[string]string{
-		get + startRawServer(t, ""):                                                 "no answer from",
-		get + startRawServer(t, "SSH-2.0-\x1b[2J\r\n"):                              "no answer from",
-		get + "unix:" + folder + "/none":                                            "no answer from",
-		get + "https://" + startRawServer(t, "") + " --cacert " + folder + "/no/ca": "there is no folder",
+		get + startRawServer(t, ""):                                                                              "no answer from",
+		get + startRawServer(t, "SSH-2.0-\x1b[2J\r\n"):                                                           "no answer from",
+		get + "unix:" + folder + "/none":                                                                         "no answer from",
+		get + "https://" + startRawServer(t, "") + " --cacert " + folder + "/no/ca":                              "there is no folder",
 		"events --once --timeout 1s --addr " + startRawServer(t, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n"): "keep the old cursor",
-		"node check-config --config " + folder: "is a folder",
-		"principals token " + folder + "/new/": "is a folder",
-		"import - --batch many":                "want a whole number",
-		"import - --ttl 6M":                    "such as 90s",
-		"import - --strict=maybe":              "true or false",
-		`resolve --field a"b`:                  "a quote is misplaced",
+		"node check-config --config " + folder:                                                                   "is a folder",
+		"principals token " + folder + "/new/":                                                                   "is a folder",
+		"import - --batch many":                                                                                  "want a whole number",
+		"import - --ttl 6M":                                                                                      "such as 90s",
+		"import - --strict=maybe":                                                                                "true or false",
+		`resolve --field a"b`:                                                                                    "a quote is misplaced",
 	} {
 		if code, _, stderr := runInProcess("", strings.Fields(args)...); code == 0 || !strings.Contains(stderr, want) || raw.MatchString(stderr) {
 			t.Errorf("%s: exit code %d: %s", args, code, stderr)

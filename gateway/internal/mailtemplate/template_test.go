@@ -162,11 +162,11 @@ func TestANameCannotInjectHeadersHTMLOrMarkers(t *testing.T) {
 	for name, want := range map[string]string{
 		"Ada\r\nBcc: x@x.example\r\n\r\n.\r\n--b--": "Ada  Bcc: x@x.example    .  --b--",
 		`<img src=x> &amp; "Ada" \ (O'Neil), x:y;`:  "",
-		"=?utf-8?q?Eve?=":                           "",
-		bob.Marker():                                "",
-		"Ada\u202e\u2028\x1b[2J":                    "Ada  [2J",
-		strings.Repeat("愛", 400):                    "",
-		strings.Repeat("a", 1200):                   "",
+		"=?utf-8?q?Eve?=":         "",
+		bob.Marker():              "",
+		"Ada\u202e\u2028\x1b[2J":  "Ada  [2J",
+		strings.Repeat("愛", 400):  "",
+		strings.Repeat("a", 1200): "",
 	} {
 		if want == "" {
 			want = name
