@@ -68,6 +68,8 @@ linters:
       # These files implement the defaults of Config.
       - { linters: [forbidigo], path: '^cluster/peer/carrier\.go$', text: '`net\.(Dialer|ListenConfig|DefaultResolver)`' }
       - { linters: [forbidigo], path: '^cluster/disk/os(_linux)?\.go$', text: '`(os|syscall)\.' }
+      # Custodians have age keys that are not post-quantum. Shares use only the scalars of Ristretto255, which no quantum computer attacks.
+      - { linters: [staticcheck], text: 'SA1019: .*(filippo\.io/age|group\.Ristretto255).*post-quantum' }
 
 issues:
   max-issues-per-linter: 0

@@ -29,12 +29,12 @@ func ParseHolder(text string) (Holder, error) {
 	case strings.HasPrefix(text, "age1pq1"):
 		to, err = age.ParseHybridRecipient(text)
 	case strings.HasPrefix(text, "age1tag1") || strings.HasPrefix(text, "age1tagpq1"):
-		to, err = tag.ParseRecipient(text) //nolint:staticcheck // custodians have such keys, although they are not post-quantum
+		to, err = tag.ParseRecipient(text)
 	case strings.HasPrefix(text, "age1") && strings.Count(text, "1") > 1 && len(text) != x25519Letters:
 		return Holder{}, errors.New("it is a recipient of an age plugin, which this version can't encrypt to: " +
 			"give an ordinary age1… recipient, or the age1tag1… recipient of the hardware key")
 	default:
-		to, err = age.ParseX25519Recipient(text) //nolint:staticcheck // as above
+		to, err = age.ParseX25519Recipient(text)
 	}
 	if err != nil {
 		return Holder{}, errors.New("it is not an age recipient: want age1…, as age-keygen prints it")
