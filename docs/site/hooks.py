@@ -12,9 +12,10 @@ from mkdocs.structure.pages import Page
 
 ROOT = Path(__file__).parents[2]
 REDOC = """<!doctype html><html lang="en"><meta charset="utf-8"><title>Cloakroom: HTTP reference</title>
-<meta name="viewport" content="width=device-width"><meta http-equiv="Content-Security-Policy" content="img-src data:">
+<meta name="viewport" content="width=device-width">
+<meta http-equiv="Content-Security-Policy" content="img-src data:; connect-src 'none'">
 <a href="index.html">Back to the manual</a><div id="api"></div><script src="../redoc.js"></script>
-<script>Redoc.init(%s, {}, document.getElementById("api"))</script>"""
+<script>Redoc.init(%s, { router: "hash", disableTelemetry: true }, document.getElementById("api"))</script>"""
 
 
 def on_config(config: MkDocsConfig) -> None:
@@ -24,6 +25,18 @@ def on_config(config: MkDocsConfig) -> None:
         return re.sub(r"[^\w -]", "", title.lower()).replace(" ", separator)
 
     config["mdx_configs"]["toc"]["slugify"] = slugify
+
+
+def descriptions() -> dict[str, str]:
+    """Returns both APIs as JSON. The operators' gets a copy of the shared schemas, so its page loads no file."""
+    data, operator = (yaml.safe_load((ROOT / f"docs/{name}.yaml").read_bytes()) for name in ("openapi", "operator"))
+    prefix = "#/components/schemas/"
+    shared = json.loads(json.dumps(data["components"]["schemas"], default=str).replace(prefix, prefix + "data."))
+    operator["components"]["schemas"] |= {f"data.{name}": schema for name, schema in shared.items()}
+    return {
+        "openapi": json.dumps(data, default=str),
+        "operator": json.dumps(operator, default=str).replace("openapi.yaml" + prefix, prefix + "data."),
+    }
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
@@ -36,8 +49,7 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
                 if path.endswith(".go"):  # Go's tools would take the copy for a package of the project
                     file.dest_uri += ".txt"
                 files.append(file)
-    for name in ("openapi", "operator"):
-        description = json.dumps(yaml.safe_load((ROOT / f"docs/{name}.yaml").read_bytes()), default=str)
+    for name, description in descriptions().items():
         files.append(File.generated(config, f"docs/{name}.html", content=REDOC % description.replace("<", "\\u003c")))
     return files
 
