@@ -70,7 +70,7 @@ class Addresses {
   /** Moves the client to the ready node with the lowest rank. */
   async #rebalance() {
     await this.lookUp(Infinity);
-    for (const node of [...this.nodes].sort(byRank)) {
+    for (const node of this.nodes.toSorted(byRank)) {
       if (this.#keepOrder || node === this.inOrder[0]) return;
       const opened = await node.open(PROBE, this.closing).catch(() => undefined);
       opened?.response.resume?.();

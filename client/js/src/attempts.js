@@ -80,4 +80,6 @@ function firstWithin(promises, timeout, inBackground) {
   });
 }
 
-module.exports = { Abort, Attempts, firstWithin };
+exports.Abort = Abort;
+exports.Attempts = Attempts;
+exports.firstWithin = firstWithin;

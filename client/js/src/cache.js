@@ -182,4 +182,4 @@ class Cache {
   }
 }
 
-module.exports = { Cache };
+exports.Cache = Cache;

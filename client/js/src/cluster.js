@@ -301,4 +301,4 @@ function pause({ retryAfter, outcomeUnknown }, retries) {
   return retryAfter + 50 * 2 ** Math.min(retries, 5) * (1 + Math.random());
 }
 
-module.exports = { Cluster };
+exports.Cluster = Cluster;

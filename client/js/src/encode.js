@@ -29,7 +29,7 @@ function encode(body) {
 /** @param {unknown} given */
 function survives(given) {
   const value = types.isBoxedPrimitive(given) ? Object(given).valueOf() : given;
-  if (typeof value === "string") return !/\p{Cs}/u.test(value); // a lone surrogate
+  if (typeof value === "string") return value.isWellFormed();
   if (!value || typeof value !== "object") return Number.isFinite(value) || typeof value === "boolean";
   return /Object|Array]/.test(Object.prototype.toString.call(value)) || Object.keys(value).length > 0;
 }

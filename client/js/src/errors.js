@@ -119,4 +119,11 @@ function warner() {
 /** What a trace says of a request that the client has ended. */
 const GIVEN_UP = "no answer in time";
 
-module.exports = { badAnswer, CloakroomError, GIVEN_UP, isNodeRefusal, isOutage, problem, retryAfter, warner };
+exports.badAnswer = badAnswer;
+exports.CloakroomError = CloakroomError;
+exports.GIVEN_UP = GIVEN_UP;
+exports.isNodeRefusal = isNodeRefusal;
+exports.isOutage = isOutage;
+exports.problem = problem;
+exports.retryAfter = retryAfter;
+exports.warner = warner;

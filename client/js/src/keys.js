@@ -160,7 +160,7 @@ function unpad(padded, fail) {
 /**
  * Returns the DER of each key in the text.
  * @param {unknown} pem
- * @param {keyof PEM} kind
+ * @param {keyof typeof PEM} kind
  * @param {string} what
  */
 function parsePem(pem, kind, what) {
@@ -217,10 +217,18 @@ function once(make) {
 /** @type {(label: string, context: string) => Uint8Array} */
 const info = (label, context) => utf8(`cloakroom/sealed/v1\0${label}\0${context}`);
 
-/** @type {(text: unknown) => text is string} A lone surrogate has no UTF-8. */
+/**
+ * A lone surrogate has no UTF-8.
+ * @param {unknown} text
+ * @returns {text is string}
+ */
 const isText = (text) => typeof text === "string" && !/\p{Cs}/u.test(text);
 
-/** @type {(text: unknown, maxBytes: number) => text is string} */
+/**
+ * @param {unknown} text
+ * @param {number} maxBytes
+ * @returns {text is string}
+ */
 const fits = (text, maxBytes) => isText(text) && text !== "" && utf8(text).length <= maxBytes;
 
 /** @param {string} text */
@@ -232,4 +240,4 @@ const toBytes = (binary) => Uint8Array.from(binary, (character) => character.cha
 /** @param {ArrayBuffer | Uint8Array} bytes */
 const toBinary = (bytes) => Array.from(new Uint8Array(bytes), (byte) => String.fromCharCode(byte)).join("");
 
-module.exports = { Keys };
+exports.Keys = Keys;

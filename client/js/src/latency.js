@@ -22,7 +22,7 @@ class Latency {
   /** Returns twice the time of the last read, or of the second slowest if that is more. */
   slowWait() {
     if (performance.now() - this.#measured > FORGET_AFTER) this.#recent = [];
-    const second = [...this.#recent].sort((a, b) => b - a)[1] ?? 0;
+    const second = this.#recent.toSorted((a, b) => b - a)[1] ?? 0;
     return 2 * Math.max(this.#recent[0] ?? 0, second);
   }
 

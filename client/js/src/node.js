@@ -261,4 +261,5 @@ function limitDial(socket, dialsOn, drop) {
   setTimeout(() => setImmediate(check), DIAL_CHECK_EVERY).unref();
 }
 
-module.exports = { Node, read };
+exports.Node = Node;
+exports.read = read;

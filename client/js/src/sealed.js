@@ -117,4 +117,4 @@ function newSuite() {
   }
 }
 
-module.exports = { Sealer };
+exports.Sealer = Sealer;

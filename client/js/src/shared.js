@@ -56,4 +56,4 @@ class Shared {
   }
 }
 
-module.exports = { Shared };
+exports.Shared = Shared;

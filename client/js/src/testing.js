@@ -1,8 +1,8 @@
 /** @import * as api from "../testing.js" */
 const { Cloakroom } = require("./client.js");
 
-const { spawn } = process.getBuiltinModule?.("node:child_process") ?? require("node:child_process");
-const { createInterface } = process.getBuiltinModule?.("node:readline") ?? require("node:readline");
+const { spawn } = process.getBuiltinModule("node:child_process");
+const { createInterface } = process.getBuiltinModule("node:readline");
 
 const START_TIMEOUT = 60_000;
 

@@ -40,7 +40,7 @@ async function hide(client, text, people, fields, options = {}) {
   if (sealed) throw new CloakroomError("cannot-open", `${sealed.field} is sealed, and the client has no key for it`);
   for (const field of fields) {
     // A node leaves out a field that the grant does not cover, unless it is the only one. Then it refuses.
-    const seen = [...subjects.values()].some((person) => Object.hasOwn(person, field));
+    const seen = subjects.values().some((person) => Object.hasOwn(person, field));
     if (!seen && fields.length > 1) await read(client, ids.slice(0, 1), [field], { purpose, linearizable: true });
   }
   return replace(text, values, pieces, map);
@@ -49,7 +49,7 @@ async function hide(client, text, people, fields, options = {}) {
 /** @type {typeof api.reveal} */
 async function reveal(client, text, map, options) {
   const purpose = checkOptions("reveal", options)?.purpose;
-  const named = new Set([...text.matchAll(TOKEN)].map((match) => `[${match[1]}]`));
+  const named = new Set(text.matchAll(TOKEN).map((match) => `[${match[1]}]`));
   const used = Object.fromEntries(Object.entries(map).filter(([placeholder]) => named.has(placeholder)));
   let whole = "";
   for await (const part of revealStream(client, [text], used, { purpose })) whole += part;

@@ -95,4 +95,4 @@ function reason(error) {
   return /^E[A-Z_]+$/.test(error?.code) ? error.code : "it threw an error";
 }
 
-module.exports = { Token };
+exports.Token = Token;

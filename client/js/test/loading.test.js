@@ -10,19 +10,17 @@ const required =
 const imported =
   'import { Cloakroom, label } from "cloakroom-client"; import { startNode } from "cloakroom-client/testing";';
 const sealed = 'import { Sealer } from "cloakroom-client/sealed"; import { hide } from "cloakroom-client/text";';
-// Jest and Node.js before 20.19 cannot require an ES module.
-const noRequireEsm = process.features.require_module ? ["--no-experimental-require-module"] : [];
+const noRequireEsm = "--no-require-module"; // Jest cannot require an ES module
 
 for (const cwd of [".", "../from-git"]) {
   const run = (program, args, input) => execFileSync(program, args, { cwd, input, encoding: "utf8" });
   const works = (type, code) =>
-    assert.equal(run("node", [...noRequireEsm, `--input-type=${type}`], code), "Customer function\n");
+    assert.equal(run("node", [noRequireEsm, `--input-type=${type}`], code), "Customer function\n");
 
   test(`require, import and a bundle work in ${cwd}`, () => {
     works("commonjs", required + use);
     works("module", `${imported} ${sealed} new Sealer({ fields: { a: {} } }); ${use}`);
-    if (process.getBuiltinModule)
-      works("module", run("esbuild", ["--bundle", "--platform=node", "--format=esm"], imported + use));
+    works("module", run("esbuild", ["--bundle", "--platform=node", "--format=esm"], imported + use));
   });
 
   test(`a server can import the elements, and a bundler keeps them, in ${cwd}`, () => {

@@ -1,18 +1,11 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { once } from "node:events";
 import { writeFileSync } from "node:fs";
-import { connect } from "node:net";
 import { test } from "node:test";
 import { startNode } from "cloakroom-client/testing";
 import { until } from "./fakes.js";
 
-// In Node.js 20, a process's first fetch never settles if the server closes the connection at once.
-function gone(address) {
-  const { port, hostname } = new URL(address);
-  const socket = connect(Number(port), hostname);
-  return once(socket, "connect").then(() => !socket.destroy(), Boolean);
-}
+const gone = (address) => fetch(address).then(() => false, Boolean);
 
 test("a node ends with its process, and does not keep it alive", async () => {
   for (const end of ["", "process.kill(process.pid, 'SIGKILL')"]) {

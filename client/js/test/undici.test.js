@@ -9,6 +9,7 @@ import { connect, everyoneIsAda, fake, ID, stored, transport } from "./fakes.js"
 const suites = {
   undici5: ["requests", "addresses"],
   undici6: ["requests", "addresses"],
+  undici7: ["requests", "addresses"],
   undici: ["requests", "addresses", "actors", "budget", "callers", "hang", "names", "own-writes", "token"],
 };
 

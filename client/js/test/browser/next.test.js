@@ -7,14 +7,13 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import puppeteer from "puppeteer-core";
 import { readGuide } from "./guide.js";
 import { findProgram, serve, startCluster, until } from "./rig.js";
 
 const next = createRequire(import.meta.url).resolve("next/dist/bin/next");
-const cwd = fileURLToPath(new URL("next", import.meta.url));
+const cwd = join(import.meta.dirname, "next");
 writeFileSync(join(cwd, "schema.yaml"), readGuide("start/move-in.md", { 8200: 8200 }).files["schema.yaml"]);
 const cluster = await startCluster({ after }, { args: [`--schema=${join(cwd, "schema.yaml")}`] });
 const [node] = cluster.browserUrls;

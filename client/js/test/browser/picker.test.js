@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { after, afterEach, before, describe, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import axe from "axe-core";
 import { invent, launches, startSite } from "./markers-rig.js";
 
@@ -14,7 +13,7 @@ await Promise.all(Array.from({ length: 9 }, (_, i) => add(`Someone ${i}`)));
 const operate = (token, line) =>
   gateway.place.run(`${line} --addr ${gateway.node.operator} --token-file cloakroom-data/${token}.token`);
 await operate("auditor", `canaries add kim ${canary.id}`);
-const entry = fileURLToPath(new URL("patches.js", import.meta.url));
+const entry = `${import.meta.dirname}/patches.js`;
 app.routes["/patches.js"] = execFileSync("esbuild", ["--bundle", "--minify", entry], { encoding: "utf8" });
 
 const FORM = `<h1>Task</h1><form action="/away"><label for="who">Owner</label>

@@ -122,7 +122,7 @@ test("clients, the backup job and Prometheus outlast a JWT, a key and the provid
   const job = { job_name: "c", authorization: { credentials_file: "jwt" }, static_configs: [{ targets: [node.api] }] };
   place.write("prometheus.yml", JSON.stringify({ global: { scrape_interval: "1s" }, scrape_configs: [job] }));
   place.spawn("prometheus", ["--config.file=prometheus.yml", "--storage.tsdb.path=db", `--web.listen-address=${web}`]);
-  for (const end = Date.now() + 60_000; (await statusOf(first)) === 200 && Date.now() < end; ) await renderPages();
+  for (const end = Date.now() + 60_000; (await statusOf(first)) === 200 && Date.now() < end;) await renderPages();
   assert.equal(await statusOf(first), 401);
   platform.stop();
 
