@@ -2,6 +2,7 @@ import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from unittest import mock
 
 import django
 from django.db import IntegrityError, connection, transaction
@@ -224,3 +225,21 @@ class Transactions(OwnNode, TransactionTestCase):
         self.assertEqual(
             sorted(row.email.lower() for row in Customer.objects.all()), [f"ada{n}@example.org" for n in range(10)]
         )
+
+    @skipUnlessDBFeature("has_select_for_update")
+    def test_a_save_does_not_replace_the_person_of_a_row_that_was_just_inserted(self):
+        def insert():
+            customer("bob", "Babbage", pk=7)
+            connection.close()
+
+        def lock_and_lose_the_race(db):
+            found = lock(db)
+            with ThreadPoolExecutor(1) as pool:
+                pool.submit(insert).result()
+            return found
+
+        ada = Customer(pk=7, username="ada", email="ada@example.org")
+        lock = ada._lock
+        with mock.patch.object(ada, "_lock", lock_and_lose_the_race):
+            self.assertRaises(IntegrityError, ada.save)
+        self.assertEqual((sync(), usernames(Customer.objects.all())), ("ok", ["bob"]))

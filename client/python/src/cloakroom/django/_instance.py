@@ -218,21 +218,28 @@ class Person(models.Model):
             update_fields = {*update_fields, "pseudonym"}
         with transaction.atomic(using, savepoint=False):
             is_new = vars(self).get("pseudonym", True) is None
+            was_absent = False
             if update_fields is None or "pseudonym" in update_fields:
-                self._prepare_row(using, raw, bool(force_insert), None if self._saves_all else update_fields)
+                names = None if self._saves_all else update_fields
+                was_absent = self._prepare_row(using, raw, bool(force_insert), names)
             self._saving = True
             try:
                 updated = super()._save_table(raw, cls, force_insert, force_update, using, update_fields)
             finally:
                 self._saving = False
+            if updated and was_absent:  # the UPDATE has replaced the pseudonym of a row that could not be locked
+                raise IntegrityError(f"Another transaction has just inserted this {self._meta.label}.")
             # Only now is the table locked. An INSERT that lacks a column without `null` has failed by itself.
             if is_new and self.pseudonym:
                 names = [field.cloakroom_field for field in personal_fields(self) if updated or field.null]
                 _pending.check_not_moved(using, cls, names)
             return updated
 
-    def _prepare_row(self, db: str, raw: bool, insert: bool, names: Any) -> None:
-        """Lock the row, so that saves take turns. Then decide whose row it is, and store the values."""
+    def _prepare_row(self, db: str, raw: bool, insert: bool, names: Any) -> bool:
+        """Lock the row, so that saves take turns. Then decide whose row it is, and store the values.
+
+        Return whether the row was looked for and not found.
+        """
         found = [] if insert or self.pk is None else self._lock(db)
         owner = found[0] if found else None
         if self._state.adding and not self.pseudonym and not self._origin and not raw:
@@ -244,6 +251,7 @@ class Person(models.Model):
         elif self._origin and self._person() not in (None, self._origin):  # what was read is another person's
             self._forget({field.name for field in personal_fields(self) if field not in self._changes()})
         self._store(db, owner, insert=not found, raw=raw, names=names)
+        return not found and not insert and self.pk is not None
 
     def _detach_copy(self, db: str, owner: UUID | None) -> None:
         """If the instance is about to become another row, load its values and drop its person."""
