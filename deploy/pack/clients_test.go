@@ -36,7 +36,7 @@ func TestPythonWheelInstallsWithTheRightSourcesAndMetadata(t *testing.T) {
 		"$python" -m pip install -qqq --disable-pip-version-check --no-index --no-compile --target site "$2"/cloakroom_client-*.whl
 		diff -r -x __pycache__ "$3" site/cloakroom
 		PYTHONPATH=site "$python" -c 'import cloakroom, importlib.metadata as m; print(cloakroom.Cloakroom.__name__, m.version("cloakroom-client"), m.metadata("cloakroom-client")["Requires-Python"], *m.requires("cloakroom-client"))'`,
-		t.TempDir(), d.dir, source), "Cloakroom "+identity{version: d.version}.pythonVersion()+` >=3.10 cryptography>=48; extra == "sealed"`)
+		t.TempDir(), d.dir, source), "Cloakroom "+identity{version: d.version}.pythonVersion()+` >=3.10 httptools>=0.7; extra == "fast" cryptography>=48; extra == "sealed"`)
 }
 
 func TestBuildingTheWheelFailsOnUnsupportedPyprojectMetadata(t *testing.T) {

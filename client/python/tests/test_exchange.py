@@ -11,7 +11,7 @@ from uuid import UUID
 
 from fakes import ID, Case, answer, everyone_is_ada, hang_up, problem, silent
 
-from cloakroom import CloakroomError, _exchange
+from cloakroom import CloakroomError, _exchange, _parse
 from cloakroom._call import Call, plain_names, read_answer
 from cloakroom._ids import canonical, canonical_all
 from cloakroom._response import Response
@@ -137,6 +137,7 @@ class Exchange(Case):
             text[at : at + chance.randrange(3)] = chance.choice([b"", b"\r\n", b"\n", b" ", b":", b"0", b"\t", b"\xff"])
             exchange._received = bytes(text)
             if (taken := exchange._take_answer(call)) and taken is not _exchange._MORE:
+                text = text.lstrip(b"\r\n")  # only httptools skips empty lines before an answer
                 response = Response(SimpleNamespace(makefile=lambda _, text=text: io.BytesIO(text)))
                 response.begin()
                 self.assertEqual(read_answer(response, call, ""), taken)
@@ -149,6 +150,20 @@ class Exchange(Case):
                 text[chance.randrange(len(text))] = chance.choice(["", "\ud800", *"048bcA- |?ä"])
             ids = "".join(text).split("|")
             self.assertEqual(canonical_all(ids), [canonical(id) for id in ids])
+
+
+class Httptools(Case):
+    def test_an_interruption_while_it_parses_reaches_the_caller(self):
+        with patch.object(_parse._Parsed, "on_header", side_effect=KeyboardInterrupt):
+            self.assertRaises(KeyboardInterrupt, _parse.parse, whole(None, "Ada", request_id="1"))
+
+
+class ExchangeWithoutHttptools(Exchange):
+    def setUp(self):
+        self.assertTrue(_parse.httptools, "the other tests need httptools")
+        self.addCleanup(patch.stopall)
+        patch.object(_parse, "httptools", None).start()
+        super().setUp()
 
 
 class PlainNames(Case):

@@ -4,11 +4,10 @@ import json
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, cast
+from typing import Any, Protocol, cast
 
 from ._errors import bad_answer, problem
 from ._options import check_visible
-from ._response import Response
 
 _MAX_ANSWER_BYTES = 80 << 20  # above 1,000 people of 64 KiB
 
@@ -103,7 +102,17 @@ def read_headers(purpose: str | None, after: str | None = None, linearizable: bo
     }
 
 
-def read_answer(response: Response, call: Call, address: str) -> Answer:
+class Readable(Protocol):
+    """An HTTP response whose head is parsed."""
+
+    status: int
+
+    def header(self, name: str) -> str: ...
+
+    def read(self, most: int, /) -> bytes: ...
+
+
+def read_answer(response: Readable, call: Call, address: str) -> Answer:
     text = response.read(_MAX_ANSWER_BYTES)
     status = response.status
     if status == 200 and call.field and (names := plain_names(text, call.field, call.reads)):
@@ -117,8 +126,8 @@ def read_answer(response: Response, call: Call, address: str) -> Answer:
         raise bad_answer(status, address)
     withheld = response.header("Cloakroom-Withheld").replace(",", " ").split()
     index = response.header("Cloakroom-Index") or None
-    renew = response.getheader("Cloakroom-Renew")
-    return Answer(status, index, body, retry_after, withheld=withheld, renew=renew and renew.strip())
+    renew = response.header("Cloakroom-Renew") or None
+    return Answer(status, index, body, retry_after, withheld=withheld, renew=renew)
 
 
 def plain_names(body: bytes, field: str, count: int) -> list[str] | None:

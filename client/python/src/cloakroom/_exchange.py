@@ -1,23 +1,21 @@
 """Makes a request on an open connection, in the caller's thread.
 
-A thread takes longer than the usual request. So the caller itself sends a call, and lets http.client read the answer if
+A thread takes longer than the usual request. So the caller itself sends a call, and takes the answer if
 it is the usual one and comes soon. In every other case, a thread continues with the bytes so far.
 """
 
 import http.client
-import io
 import os
 import signal
-import socket
 import time
 import traceback
 from collections.abc import Mapping
-from http.client import HTTPConnection, HTTPException
+from http.client import HTTPConnection
 from types import FunctionType
-from typing import cast
 
 from ._call import Answer, Call, read_answer
 from ._errors import CloakroomError
+from ._parse import UnusualError, parse
 from ._response import OwnResponse, Response, wait_for_data
 
 REQUEST_ID = "Cloakroom-Request-Id"
@@ -41,13 +39,6 @@ def is_traced() -> bool:
 def _is_from_signal_handler(error: OSError) -> bool:
     handlers = {getattr(signal.getsignal(number), "__code__", None) for number in signal.valid_signals()}
     return any(frame.f_code in handlers for frame, _ in traceback.walk_tb(error.__traceback__))
-
-
-class _Received(io.BytesIO):
-    """Takes the place of the socket, so that http.client never waits."""
-
-    def makefile(self, _mode: str) -> "_Received":
-        return self
 
 
 class Exchange:
@@ -111,23 +102,14 @@ class Exchange:
         """Return the answer if it is whole and usual, `_MORE` if it may become that, and otherwise None."""
         if _HEAD_END not in self._received:
             return _MORE if len(self._received) < _MAX_REQUEST_BYTES else None
-        stream = _Received(self._received)
-        response = Response(cast(socket.socket, stream), method=call.method)
         try:
-            response.begin()
-        except HTTPException:
-            return None
-        is_ours = response.header(REQUEST_ID) == self.request_id
-        if not is_ours or response.status >= 300 or response.will_close or response.length is None:
-            return None
-        arrived = len(self._received) - stream.tell()
-        if not arrived <= response.length <= _MAX_ANSWER_BYTES:
-            return None
-        if arrived < response.length:
-            return _MORE
-        try:
+            response = parse(self._received)
+            if response is None:
+                return _MORE if len(self._received) < _MAX_ANSWER_BYTES else None
+            if response.status >= 300 or response.header(REQUEST_ID) != self.request_id:
+                return None
             return read_answer(response, call, "")
-        except CloakroomError:
+        except (UnusualError, CloakroomError):
             return None
 
 
