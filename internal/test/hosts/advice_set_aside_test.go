@@ -24,8 +24,10 @@ type stoppedShard struct {
 	people int
 }
 
-// stopShard stores half of the people while one holder of shard 0 is down. Then the other two lose their power, and it returns.
+// stopShard stores most of the people while one holder of shard 0 is down. Then the other two lose their power, and it returns.
 func stopShard(f *Fleet, shards int) *stoppedShard {
+	// A random key decides each person's shard. Of four shards, shard 0 gets fewer than two of the late people once in a million runs.
+	const early, late = 20, 60
 	all := []string{"n1", "n2", "n3", "n4", "n5"}
 	n1 := f.startCluster(shards, all...)
 	Await(f.t, defaultTimeout, func() error { return n1.Balanced(all...) })
@@ -38,10 +40,10 @@ func stopShard(f *Fleet, shards int) *stoppedShard {
 		holders = append(holders, f.Node(m.Node))
 	}
 	others := slices.DeleteFunc(all, func(name string) bool { return slices.Contains(holders, f.Node(name)) })
-	c := &stoppedShard{Fleet: f, at: f.Node(others[0]), dark: holders[1:], people: 40}
+	c := &stoppedShard{Fleet: f, at: f.Node(others[0]), dark: holders[1:], people: early + late}
 	c.worker = f.Principal(n1, "app", "--action", "deposit,read,resolve,erase,schema-read", "--all-fields")
 	for i := range c.people {
-		if i == c.people/2 {
+		if i == early {
 			holders[0].Process().Kill()
 		}
 		c.at.awaitStatus(c.worker, "PUT", "/v1/subjects/"+personNumber(i), 200, 201)
