@@ -69,7 +69,7 @@ func (p *reader) entry(section string, name, value *yaml.Node) {
 	switch {
 	case isReserved(key):
 		p.fault(name.Line, key, "not in this version: leave it out")
-	case strings.Contains(name.Value, ".") || !known && !p.sections[key]:
+	case strings.Contains(name.Value, "."), !known && !p.sections[key]:
 		p.fault(name.Line, key, "unknown key"+p.suggest(strings.ToLower(key)))
 	case p.isDuplicate(name.Line, key):
 	case p.sections[key] && (isSection || !known):

@@ -164,7 +164,8 @@ func (m *mapping) object(t *target, row *Row) []byte {
 		}
 	}
 	// With a pseudonym, the object replaces a stored one, which would lose the bad member.
-	if object == nil || m.cfg.KeyIsID && len(row.Bad) > bad {
+	losesMember := m.cfg.KeyIsID && len(row.Bad) > bad
+	if object == nil || losesMember {
 		return nil
 	}
 	object[0] = '{'

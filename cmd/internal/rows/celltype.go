@@ -8,7 +8,8 @@ import (
 // typeDoubt says why a workbook's cell of that kind may not be what was typed for a slot, or returns "". Values that the
 // type of their field rejects, such as a serial number in place of a date, need no doubt.
 func (s *slot) typeDoubt(kind xlsx.Kind) string {
-	isText := s.typ == fieldtype.Text || s.typ == fieldtype.JSON && s.takesText()
+	isJSONText := s.typ == fieldtype.JSON && s.takesText()
+	isText := s.typ == fieldtype.Text || isJSONText
 	isKey := s.field == ""
 	switch {
 	case kind == xlsx.Truth:

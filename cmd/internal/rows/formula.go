@@ -32,7 +32,8 @@ func GuardFormulas(cell []byte) []byte {
 	var guarded []byte
 	done := 0
 	for _, match := range innerFormula.FindAllSubmatchIndex(cell, -1) {
-		start, sign := match[0], match[4]
+		start := match[0]
+		sign := match[4]
 		if !plainBullet.Match(cell[start:]) {
 			guarded = append(guarded, cell[done:sign]...)
 			guarded = append(guarded, formulaGuard...)
@@ -52,7 +53,10 @@ func GuardDoubtful(value []byte, isJSON bool) []byte {
 
 func needsGuard(value []byte, isJSON bool) bool {
 	marked := bytes.HasPrefix(value, []byte("'")) && !elided.Match(value)
-	doubtful := isJoined(value) || !isJSON && (marked || string(value) == "null" || floated.Match(value))
+	doubtful := isJoined(value)
+	if !doubtful && !isJSON {
+		doubtful = marked || string(value) == "null" || floated.Match(value)
+	}
 	return doubtful && !NeedsApostrophe(value)
 }
 

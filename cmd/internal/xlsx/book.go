@@ -48,7 +48,8 @@ func Open(src io.Reader, sheet string) (*Book, error) {
 	if err != nil {
 		return nil, ErrDamaged
 	}
-	b, left := &Book{files: map[string]*zip.File{}}, uint64(maxBytes)
+	b := &Book{files: map[string]*zip.File{}}
+	left := uint64(maxBytes)
 	for _, file := range archive.File {
 		if file.UncompressedSize64 > left {
 			return nil, errBytes
@@ -82,7 +83,10 @@ func (b *Book) load(wanted string) error {
 	}
 	workbook.Calculation.OnSave = true // the default
 	related, err := b.relations(name)
-	if err = cmp.Or(err, b.decode(name, &workbook)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := b.decode(name, &workbook); err != nil {
 		return err
 	}
 	if len(workbook.Sheets) == 0 {
@@ -161,7 +165,8 @@ func (b *Book) loadFormats(name string) error {
 	if err := b.decode(name, &styles); err != nil {
 		return err
 	}
-	byID, size := map[int]*format{}, 0
+	byID := map[int]*format{}
+	size := 0
 	for _, f := range styles.Custom {
 		size += len(f.Code)
 		if len(f.Code) > maxFormat || size > maxFormats {

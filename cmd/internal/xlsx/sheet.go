@@ -40,7 +40,8 @@ func parseRange(ref string) (first, last position, ok bool) {
 
 // cellColumn returns the column of a cell. A cell without a reference is in the column next.
 func cellColumn(start xml.StartElement, next int) (int, error) {
-	column, ok := next, next < maxColumns
+	column := next
+	ok := next < maxColumns
 	if ref := attribute(start, "r"); ref != "" {
 		var p position
 		p, ok = parsePosition(strings.ToUpper(ref))
@@ -66,7 +67,8 @@ func (s *Sheet) verify() error {
 		switch start.Name.Local {
 		case "row":
 			rows++
-			next, width = 0, 0
+			next = 0
+			width = 0
 		case "c":
 			column, err := cellColumn(start, next)
 			if err != nil {
@@ -133,7 +135,8 @@ func (s *Sheet) Rows() (*Rows, error) {
 // Next returns the next row that is not empty and its number, or io.EOF. The cells are valid
 // until the next call. A cell that is merged over several rows appears in each of them.
 func (r *Rows) Next() (cells []Cell, line int, err error) {
-	r.cells, r.size = r.cells[:0], 0
+	r.cells = r.cells[:0]
+	r.size = 0
 	for column := 0; err == nil; {
 		var token xml.Token
 		token, err = r.tokens.RawToken() // skips the checks that verify has made

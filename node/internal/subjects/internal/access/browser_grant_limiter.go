@@ -39,7 +39,9 @@ func (l *BrowserGrantLimiter) Admit(grant [16]byte, cmd bool, now time.Duration)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.newer == nil || len(l.newer) >= maxLimited || now-l.begun > api.MaxGrantTTL {
-		l.newer, l.old, l.begun = map[[16]byte]*rate.Limiter{}, l.newer, now
+		l.old = l.newer
+		l.newer = map[[16]byte]*rate.Limiter{}
+		l.begun = now
 	}
 	limiter := cmp.Or(l.newer[grant], l.old[grant])
 	if limiter == nil {
