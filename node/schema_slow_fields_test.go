@@ -27,7 +27,7 @@ const (
 	slowField  = `{"name":"passport","type":"text",` + fieldRules + `,"protection":"slow","kdf":{"memory_mib":8,"passes":1}}`
 	// The node cannot tell this from a value that a client has sealed.
 	sealedField = `{"name":"diagnosis","type":"sealed",` + fieldRules + `}`
-	sealedValue = "AQFzZWFsZWQgYnkgYSBjbGllbnQgZm9yIG9uZSByZWFkZXIsIGFuZCBvcGFxdWUgdG8gZXZlcnkgbm9kZSBvZiB0aGUgY2x1c3Rlcg=="
+	sealedValue = "AQFyZWFkZXItMQBwc2VhbGVkIGJ5IGEgY2xpZW50IGZvciBvbmUgcmVhZGVyLCBhbmQgb3BhcXVlIHRvIGV2ZXJ5IG5vZGUgb2YgdGhlIGNsdXN0ZXIuLi4uLi4uLi4uLi4uLi4uLi4uLi4uLi4uLi4uLi4uLi4uLi4uLg=="
 )
 
 // addFields sends the schema with more fields.

@@ -1,7 +1,11 @@
 package record
 
 import (
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -159,10 +163,40 @@ func TestJSONValuesMustBeValidNonNullShallowAndWithoutDuplicateKeys(t *testing.T
 	})
 }
 
-func TestCheckRefusesMalformedSealedValuesAndUnknownFieldTypes(t *testing.T) {
-	testCheck(t, fieldtype.Sealed, []checkCase{{strings.Repeat("Az9+/", 17) + "A==", ""}, {"", reasonEmpty}, {"Diabetes", reasonSealed},
-		{strings.Repeat("A", 89), reasonSealed}, {strings.Repeat("A", 85) + "===", reasonSealed}, {strings.Repeat("A-", 44), reasonSealed},
-		{strings.Repeat("A=", 44), reasonSealed}, {strings.Repeat("A@", 44), reasonSealed}, {strings.Repeat("A\xc1", 44), reasonSealed}})
+// envelope returns the text of a sealed value whose messages have these lengths.
+func envelope(readers byte, lengths ...int) string {
+	raw := []byte{sealedFormat, readers}
+	for _, n := range lengths {
+		raw = binary.BigEndian.AppendUint16(append(raw, "reader-1"...), uint16(n))
+		raw = append(raw, bytes.Repeat([]byte{0xfb}, n)...)
+	}
+	return base64.StdEncoding.EncodeToString(raw)
+}
+
+func TestASealedFieldTakesOnlyAWellFormedEnvelope(t *testing.T) {
+	one := envelope(1, 112)
+	for i, test := range []struct {
+		value string
+		want  Reason
+	}{
+		{one, ""}, {envelope(1, 176), ""}, {envelope(1, 240), ""}, {envelope(8, slices.Repeat([]int{112}, 8)...), ""},
+		{"", reasonEmpty}, {"Diabetes", reasonSealed},
+		{strings.Repeat("0123456789abcdef", 8), reasonSealed},
+		{base64.StdEncoding.EncodeToString([]byte(strings.Repeat("Diabetes", 20))), reasonSealed},
+		{envelope(0), reasonSealed}, {envelope(9, slices.Repeat([]int{112}, 9)...), reasonSealed},
+		{envelope(2, 112), reasonSealed}, {envelope(1, 112, 112), reasonSealed},
+		{envelope(1, 48), reasonSealed}, {envelope(1, 113), reasonSealed},
+		{"Ag" + one[2:], reasonSealed}, {one[:len(one)-4], reasonSealed}, {strings.TrimRight(one, "="), reasonSealed},
+		{strings.ReplaceAll(one, "+", "-"), reasonSealed}, {one[:40] + "\r\n\r\n" + one[44:], reasonSealed},
+	} {
+		got, _ := errors.AsType[Reason](Check(fieldtype.Sealed, []byte(test.value), 0))
+		if got != test.want {
+			t.Errorf("case %d: got %q, want %q", i, got, test.want)
+		}
+	}
+}
+
+func TestCheckRefusesUnknownFieldTypes(t *testing.T) {
 	testCheck(t, "", []checkCase{{"x", reasonType}})
 	testCheck(t, "unknown", []checkCase{{"x", reasonType}})
 }

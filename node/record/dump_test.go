@@ -105,7 +105,7 @@ func passThrough(codec *Codec, rec, mem []byte) error {
 		fieldtype.Sealed: append(append(append(append(mem[512:512:1024], marker...), marker...), marker...), marker...),
 	}
 	for typ, value := range values {
-		if err := Check(typ, value, 0); err != nil {
+		if err := Check(typ, value, 0); (err != nil) != (typ == fieldtype.Sealed) { // a value in clear is no envelope
 			return fmt.Errorf("check %v: %w", typ, err)
 		}
 		_ = Check(fieldtype.Date, value, 0)

@@ -13,6 +13,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"cloakroom/client/sealed"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/securemem/keyring"
 )
@@ -248,4 +249,15 @@ func maskedKind(value []byte) jsontext.Kind {
 		return k
 	}
 	return 'f'
+}
+
+// A node takes exactly the sealed values that a reader can parse.
+func FuzzCheckSealed(f *testing.F) {
+	f.Add(envelope(1, 176))
+	f.Add(envelope(3, 112, 112, 112))
+	f.Fuzz(func(t *testing.T, value string) {
+		if got, want := checkSealed([]byte(value)) == "", sealed.Valid(value); got != want {
+			t.Fatalf("%q: got %t, want %t", value, got, want)
+		}
+	})
 }

@@ -166,7 +166,7 @@ func TestReadsDoNotAllocate(t *testing.T) {
 
 var checked = map[fieldtype.Type][]byte{
 	fieldtype.Text: []byte("Ada Lovelace"), fieldtype.Email: []byte("ada@example.org"), fieldtype.Phone: []byte("+14155550123"),
-	fieldtype.Date: []byte("1815-12-10"), fieldtype.JSON: []byte(`{"a":"b"}`), fieldtype.Sealed: bytes.Repeat([]byte("A"), 88),
+	fieldtype.Date: []byte("1815-12-10"), fieldtype.JSON: []byte(`{"a":"b"}`), fieldtype.Sealed: []byte(envelope(1, 112)),
 }
 
 // Pads hold a value only while it is sealed.

@@ -411,13 +411,17 @@ func saveWithoutMaxAge(t *testing.T, f *Fleet) func() {
 	}
 }
 
-const protectedID = "00000000-0000-4000-8000-000000000002"
+const (
+	protectedID = "00000000-0000-4000-8000-000000000002"
+	// sealedValue has the structure of a value that is sealed for one reader.
+	sealedValue = "AQFyZWFkZXItMQBwc2VhbGVkIGJ5IGEgY2xpZW50IGZvciBvbmUgcmVhZGVyLCBhbmQgb3BhcXVlIHRvIGV2ZXJ5IG5vZGUgb2YgdGhlIGNsdXN0ZXIuLi4uLi4uLi4uLi4uLi4uLi4uLi4uLi4uLi4uLi4uLi4uLi4uLg=="
+)
 
 // storeProtectedValues declares a slow, a sealed and a unique field, and stores a person with all three. The
 // function that it returns checks the values at every node.
 func storeProtectedValues(t *testing.T, f *Fleet, token string) func() {
 	const path, rules = "/v1/subjects/" + protectedID, `"purposes":["display"],"max_retention":"1y"`
-	values := `"passport":"C01X00T47","diagnosis":"` + strings.Repeat("AQID", 22) + `","badge":"Größe-7"`
+	values := `"passport":"C01X00T47","diagnosis":"` + sealedValue + `","badge":"Größe-7"`
 	n1 := f.Node("n1")
 	officer := f.Principal(n1, "schema-officer", "--action", "schema-read,schema-write")
 	call := func(n *Node, token, method, path, body, want string) {
