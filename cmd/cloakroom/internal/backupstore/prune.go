@@ -46,9 +46,23 @@ func (l Location) Prune(ctx context.Context, own *backup.Archive, keep int, maxA
 	for _, e := range toDelete {
 		p.remove(ctx, e.Location)
 	}
-	b, inS3 := l.store.(*bucket)
-	p.Versioned = inS3 && b.versioned
+	p.checkVersions(ctx, l.store)
 	return p, err
+}
+
+// checkVersions reports whether the store may still have deleted backups, and records why. A bucket may, unless it says
+// that it never kept versions.
+func (p *Pruned) checkVersions(ctx context.Context, s store) bool {
+	b, inS3 := s.(*bucket)
+	if !inS3 {
+		return false
+	}
+	var err error
+	p.Versioned, err = b.keepsVersions(ctx)
+	if err != nil {
+		p.Spared = append(p.Spared, "old versions that the bucket may have, so receipts cannot say that a person is gone: "+err.Error())
+	}
+	return p.Versioned || err != nil
 }
 
 // planPruning returns the listed backups that [Location.Prune] deletes, and a report on the others. It does no I/O.

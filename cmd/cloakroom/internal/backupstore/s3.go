@@ -47,7 +47,6 @@ type bucket struct {
 	client       *minio.Core
 	name, prefix string
 	id           string // identifies the endpoint
-	versioned    bool   // an object that was read has a version
 }
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -366,9 +365,6 @@ func (o *object) get(key string) error {
 		o.etag = info.ETag
 		o.size = info.Size
 	}
-	if info.VersionID != "" && info.VersionID != "null" {
-		o.versioned = true
-	}
 	return nil
 }
 
@@ -449,4 +445,15 @@ func (b *bucket) remove(ctx context.Context, name string) error {
 	return b.do(ctx, "delete", name, func(key string) error {
 		return b.client.RemoveObject(ctx, b.name, key, minio.RemoveObjectOptions{})
 	})
+}
+
+// keepsVersions reports whether the bucket may still have objects that were deleted. Versioning cannot be turned off,
+// only suspended, and that keeps the old versions. Only a bucket that never had it reports no status.
+func (b *bucket) keepsVersions(ctx context.Context) (keeps bool, _ error) {
+	err := b.do(ctx, "read the versioning of", "", func(string) error {
+		versioning, err := b.client.GetBucketVersioning(ctx, b.name)
+		keeps = versioning.Status != ""
+		return err
+	})
+	return keeps, err
 }

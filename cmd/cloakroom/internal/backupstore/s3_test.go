@@ -27,7 +27,7 @@ type fakeS3 struct {
 	mu              sync.Mutex
 	objects, drafts map[string][]byte
 	begun           time.Time // of every draft
-	versioned       bool
+	versioning      string    // the status; "" if it was never enabled
 	// intercept may replace the writer of an answer. If it returns nil, it has answered itself.
 	intercept func(http.ResponseWriter, *http.Request) http.ResponseWriter
 }
@@ -87,6 +87,8 @@ func (s *fakeS3) answer(h http.Header, r *http.Request, body []byte) func(http.R
 	_, begun := s.drafts[name]
 	h.Set("ETag", `"1"`)
 	switch {
+	case query.Has("versioning"):
+		text = "<VersioningConfiguration><Status>" + s.versioning + "</Status></VersioningConfiguration>"
 	case query.Has("list-type"):
 		for _, key := range slices.Sorted(maps.Keys(s.objects)) {
 			text += "<Contents><Key>" + key + "</Key><Size>" + strconv.Itoa(len(s.objects[key])) + "</Size></Contents>"
@@ -115,9 +117,6 @@ func (s *fakeS3) answer(h http.Header, r *http.Request, body []byte) func(http.R
 	case !stored:
 		status = http.StatusNotFound
 	default:
-		if s.versioned {
-			h.Set("X-Amz-Version-Id", "v1")
-		}
 		return func(w http.ResponseWriter) { http.ServeContent(w, r, name, time.Now(), bytes.NewReader(object)) }
 	}
 	return func(w http.ResponseWriter) {
@@ -265,11 +264,47 @@ func TestRequestsForAmazonAndGoogleKeepTheConfiguredHostAndRegion(t *testing.T) 
 
 func TestPruningReportsThatABucketIsVersioned(t *testing.T) {
 	withS3(t, "http://s3.example.org", func(t *testing.T, s *fakeS3, at Location) {
-		s.versioned = true
+		s.versioning = "Enabled"
 		if p := newBackupFolder(t, at, []state{{time: 1}, {time: 2}}).prune(1, 1); !p.Versioned || len(p.Deleted) != 1 {
 			t.Errorf("got %+v", p)
 		}
 	})
+}
+
+func TestOnlyABucketThatNeverKeptVersionsReportsItsOldestBackup(t *testing.T) {
+	for name, test := range map[string]struct {
+		status       int
+		answer       string
+		known, warns bool
+	}{
+		"never enabled":   {200, "<VersioningConfiguration/>", true, false},
+		"enabled":         {200, "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>", false, true},
+		"suspended":       {200, "<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>", false, true},
+		"not allowed":     {403, "<Error><Code>AccessDenied</Code></Error>", false, true},
+		"not implemented": {501, "<Error><Code>NotImplemented</Code></Error>", false, true},
+		"ignored":         {200, "<ListBucketResult/>", false, true},
+		"empty":           {200, "", false, true},
+	} {
+		withS3(t, "http://s3.example.org", func(t *testing.T, s *fakeS3, at Location) {
+			s.intercept = func(w http.ResponseWriter, r *http.Request) http.ResponseWriter {
+				if !r.URL.Query().Has("versioning") {
+					return w
+				}
+				w.WriteHeader(test.status)
+				io.WriteString(w, test.answer)
+				return nil
+			}
+			own, err := newBackupFolder(t, at, []state{{time: 1}}).files[0].check(t.Context())
+			must(t, err)
+			got, err := (&Series{Location: at, MaxAge: day}).Thin(t.Context(), own)
+			must(t, err)
+			known := got.Oldest != nil && !got.Unbounded
+			warns := got.Versioned || len(got.Spared) > 0
+			if known != test.known || warns != test.warns {
+				t.Errorf("%s: got %+v", name, got)
+			}
+		})
+	}
 }
 
 func TestABucketNameWithADotIsRefusedInAnUnknownAmazonRegion(t *testing.T) {

@@ -99,7 +99,12 @@ func (t *Thinned) markUnknown() {
 // Within the maximum age, it keeps all backups of the last hour, the last one of each hour for a day, the last one of
 // each day, and the two that precede a change to many people, or one that may still become such a change.
 func (s *Series) Thin(ctx context.Context, own *backup.Archive) (Thinned, error) {
-	return s.thinAt(ctx, own, own.Completed())
+	t, err := s.thinAt(ctx, own, own.Completed())
+	// This comes last, because versioning may have begun before any of the deletions.
+	if err == nil && t.checkVersions(ctx, s.store) {
+		t.markUnknown()
+	}
+	return t, err
 }
 
 // MakeRoom is [Series.Thin] for a folder that had no room for the backup with the header h. It verifies the
@@ -295,10 +300,6 @@ func (s *Series) replacedBy(
 	}
 	s.skimmed = list
 	t.Predecessor = predecessor(own, s.ofEarlierClusters(ctx, own, list, all))
-	if b, ok := s.store.(*bucket); ok && b.versioned {
-		t.Versioned = true
-		t.markUnknown()
-	}
 	older, expiring = t.classify(own, list)
 	return older, expiring, nil
 }
