@@ -5,13 +5,17 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
-	"strings"
 	"time"
+
+	"cloakroom/internal/receiptkey"
 )
 
 // Receipt is what a verified receipt states.
 type Receipt struct {
-	Cluster        string    `json:"cluster"`
+	Cluster string `json:"cluster"`
+	// History names the history of the cluster that signed the receipt. Each restore and each recovery begins a new one.
+	// Receipts of 0.12.0 and older have none.
+	History        string    `json:"history,omitempty"`
 	ID             string    `json:"id"`
 	Erased         time.Time `json:"erased"`
 	Statement      string    `json:"statement"`
@@ -28,6 +32,9 @@ type Receipt struct {
 	BackupsUntil time.Time `json:"backups_until,omitzero"`
 	// Compromised says that the signing key was stolen later. The thief can sign such a receipt too, with any date.
 	Compromised bool `json:"-"`
+	// EarlierHistory says that the cluster whose keys verified the receipt was restored or recovered from History.
+	// If the erasure came after the backup, that cluster serves the person again.
+	EarlierHistory bool `json:"-"`
 }
 
 // receiptContexts maps each kind of statement in a receipt to the prefix of the message that is signed for it.
@@ -38,16 +45,22 @@ var receiptContexts = map[string]string{
 }
 
 // ReceiptKeys are a cluster's public signing keys, by id. The id of a compromised key has the prefix "compromised:".
+// A key of an earlier history has a second entry, with the prefix "earlier:".
 type ReceiptKeys map[string]ed25519.PublicKey
 
-const compromisedPrefix = "compromised:"
+const (
+	compromisedPrefix = "compromised:"
+	earlierPrefix     = "earlier:"
+)
 
 // ParseReceiptKeys parses the document that [Client.Keys] returns.
 func ParseReceiptKeys(document []byte) (ReceiptKeys, error) {
 	var list struct {
+		History           string
 		Keys, Compromised []struct {
-			ID  string `json:"id"`
-			Key []byte `json:"key"`
+			ID      string `json:"id"`
+			History string `json:"history"`
+			Key     []byte `json:"key"`
 		}
 	}
 	if json.Unmarshal(document, &list) != nil || len(list.Keys) == 0 {
@@ -56,6 +69,9 @@ func ParseReceiptKeys(document []byte) (ReceiptKeys, error) {
 	keys := make(ReceiptKeys)
 	for _, k := range list.Keys {
 		keys[k.ID] = k.Key
+		if k.History != list.History {
+			keys[earlierPrefix+k.ID] = k.Key
+		}
 	}
 	for _, k := range list.Compromised {
 		keys[compromisedPrefix+k.ID] = k.Key
@@ -63,7 +79,8 @@ func ParseReceiptKeys(document []byte) (ReceiptKeys, error) {
 	return keys, nil
 }
 
-// Verify checks a receipt of any kind without a server, and returns what it states. Check [Receipt.Compromised] too.
+// Verify checks a receipt of any kind without a server, and returns what it states. It fails for the receipt of
+// a restored copy, unless the keys come from that copy. Check [Receipt.Compromised] and [Receipt.EarlierHistory] too.
 func (keys ReceiptKeys) Verify(receipt []byte) (Receipt, error) {
 	var outer struct {
 		Signed    []byte `json:"signed"`
@@ -83,13 +100,21 @@ func (keys ReceiptKeys) Verify(receipt []byte) (Receipt, error) {
 			readable["erased"] = signed["erased"]
 		}
 	}
-	if keys[compromisedPrefix+outer.Key] != nil {
-		outer.Key = compromisedPrefix + outer.Key
+	key, compromised := keys[compromisedPrefix+outer.Key]
+	if !compromised {
+		key = keys[outer.Key]
 	}
-	stated.Compromised = strings.HasPrefix(outer.Key, compromisedPrefix)
+	stated.Compromised = compromised
+	stated.EarlierHistory = stated.History != "" && keys[earlierPrefix+outer.Key] != nil
+	// The id is not signed, so it counts only if it fits the history that is.
+	listed := len(key) == ed25519.PublicKeySize && outer.Key == receiptkey.ID(key, stated.Cluster, stated.History)
+	restored := stated.History != "" && stated.History != stated.Cluster
 	context, known := receiptContexts[stated.Statement]
-	switch key := keys[outer.Key]; {
-	case len(key) != ed25519.PublicKeySize:
+	switch {
+	case !listed && restored:
+		return Receipt{}, errors.New("signed in another history than that of these keys, such as a rehearsal's; " +
+			"if the real cluster was restored or recovered, fetch its keys again")
+	case !listed:
 		return Receipt{}, errors.New("signed with a key that is not among the given ones")
 	case !known:
 		return Receipt{}, errors.New("its statement is unknown to this program")

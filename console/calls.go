@@ -269,5 +269,5 @@ func verifyReceipt(ctx context.Context, c *client.Client, r *request) (any, erro
 	if err != nil {
 		return nil, fmt.Errorf("the receipt is not valid: %w", err)
 	}
-	return map[string]any{"receipt": stated, "compromised": stated.Compromised}, nil
+	return map[string]any{"receipt": stated, "compromised": stated.Compromised, "earlier": stated.EarlierHistory}, nil
 }

@@ -2333,6 +2333,7 @@ components:
       description: |
         To verify, look up `key` in GET /v1/keys and check the Ed25519 signature over the text
         `cloakroom/v1/erasure-receipt`, a zero byte, and the bytes of `signed`. `receipt` shows what `signed` says.
+        If it has a `history`, that must be the key's.
       properties:
         receipt:
           type: object
@@ -2341,6 +2342,7 @@ components:
           properties:
             format: { type: integer, const: 1 }
             cluster: { type: string, pattern: '^[0-9a-f]{32}$' }
+            history: { $ref: "#/components/schemas/History" }
             id: { $ref: "#/components/schemas/Pseudonym" }
             erased: { type: string, format: date-time, description: "The time of the erasure, by the shard's clock." }
             version: { $ref: "#/components/schemas/Version" }
@@ -2363,6 +2365,7 @@ components:
           properties:
             format: { type: integer, const: 1 }
             cluster: { type: string, pattern: '^[0-9a-f]{32}$' }
+            history: { $ref: "#/components/schemas/History" }
             id: { $ref: "#/components/schemas/Pseudonym" }
             erased: { type: string, format: date-time }
             version: { $ref: "#/components/schemas/Version" }
@@ -2386,6 +2389,7 @@ components:
           properties:
             format: { type: integer, const: 1 }
             cluster: { type: string, pattern: '^[0-9a-f]{32}$' }
+            history: { $ref: "#/components/schemas/History" }
             id: { $ref: "#/components/schemas/Pseudonym" }
             erased: { type: string, format: date-time, description: "When the erasure was confirmed, by the node's clock." }
             version: { $ref: "#/components/schemas/Version" }
@@ -2612,14 +2616,17 @@ components:
       additionalProperties: false
       required: [keys]
       properties:
+        history: { $ref: "#/components/schemas/History" }
         keys:
           type: array
+          description: "Each key is listed for the present history and for those that led to it, with another id in each."
           items:
             type: object
             additionalProperties: false
             required: [id, algorithm, key, not_before]
             properties:
               id: { $ref: "#/components/schemas/KeyID" }
+              history: { $ref: "#/components/schemas/History" }
               algorithm: { type: string, const: Ed25519 }
               key: { type: string, contentEncoding: base64, description: "32 bytes." }
               not_before: { type: string, format: date-time }
@@ -2632,9 +2639,11 @@ components:
             required: [id, algorithm, key, not_before]
             properties:
               id: { $ref: "#/components/schemas/KeyID" }
+              history: { $ref: "#/components/schemas/History" }
               algorithm: { type: string, const: Ed25519 }
               key: { type: string, contentEncoding: base64, description: "32 bytes." }
               not_before: { type: string, format: date-time }
+    History: { type: string, pattern: '^[0-9a-f]{32}$', description: "Names a history of the cluster. Each restore and each recovery begins a new one. The first has the cluster's id." }
     KeyID: { type: string, pattern: '^[0-9a-f]{16}$' }
     Status:
       type: object

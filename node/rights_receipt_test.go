@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -75,5 +76,47 @@ func TestAReceiptNamesARetiredFieldThatTheGrantDoesNotCover(t *testing.T) {
 		if got := h.verified(h.callSubject("DELETE", with, "/fields?fields=email", "")); len(got.Fields) != 2 || got.RetiredNotErased != nil {
 			t.Errorf("with a grant for all fields: got %+v", got)
 		}
+	})
+}
+
+func TestARestoredCopyCannotSignForTheOriginal(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		// sign erases somebody, and returns the cluster's keys with a receipt of each kind of erasure.
+		sign := func(l *testCluster) (client.ReceiptKeys, []string) {
+			who := l.deposit("{" + nameAndEmail + "}")
+			field := l.callSubject("DELETE", who, "/fields?fields=email", "").want(t, 200, "").body
+			person := l.callByID("DELETE", who, "").want(t, 200, "").body
+			keys := must[client.ReceiptKeys](t)(client.ParseReceiptKeys([]byte(l.call("GET", "/v1/keys", "").body)))
+			return keys, []string{field, person}
+		}
+		keys := map[string]client.ReceiptKeys{}
+		receipts := map[string][]string{}
+		l := newCluster(t, options{disk: "continuous"})
+		keys["original"], receipts["original"] = sign(l)
+		backup := takeBackup(t, l.node, sysapi.BackupOrder{})
+		keys["rehearsal"], receipts["rehearsal"] = sign(l.restore(backup).accept())
+		restored := l.restore(backup).accept()
+		keys["restored"], receipts["restored"] = sign(restored)
+		keys["again"], receipts["again"] = sign(restored.restore(takeBackup(t, restored.node, sysapi.BackupOrder{})).accept())
+
+		earlier := map[string][]string{"rehearsal": {"original"}, "restored": {"original"}, "again": {"original", "restored"}}
+		for fetched, list := range keys {
+			for signer := range receipts {
+				for _, text := range receipts[signer] {
+					got, err := list.Verify([]byte(text))
+					wantEarlier := slices.Contains(earlier[fetched], signer)
+					wantValid := wantEarlier || signer == fetched
+					if (err == nil) != wantValid || got.EarlierHistory != wantEarlier {
+						t.Errorf("a receipt of %s with the keys of %s: got %+v, %v", signer, fetched, got, err)
+					}
+				}
+			}
+		}
+
+		// The id of the key is not signed, so anybody can change it.
+		keyID := regexp.MustCompile(`"key":"\w+"`)
+		changed := keyID.ReplaceAllString(receipts["rehearsal"][1], keyID.FindString(receipts["original"][1]))
+		_, err := keys["original"].Verify([]byte(changed))
+		wantError(t, err, "another history")
 	})
 }

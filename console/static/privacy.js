@@ -156,7 +156,7 @@ function verifier() {
     input.value = ""; // so that the same file can be chosen again
     await load(verified, "verify", { text: new TextDecoder(bytes[0] === 0xff ? "utf-16le" : "utf-8").decode(bytes) });
   }
-  const { receipt, compromised } = verified.value ?? {};
+  const { receipt, compromised, earlier } = verified.value ?? {};
   return html`<label>The receipt of an erasure, as a file<input type="file" @change=${verify}></label>
     ${problem(verified.error)}
     <div role="status">${
@@ -164,6 +164,7 @@ function verifier() {
         ? html`<p>${compromised ? badge("signed by a stolen key", "warn") : badge("valid", "good")}
           This cluster has signed that ${receipt.fields ? `${listOf(receipt.fields)} of ` : ""}<code>${receipt.id}</code> was erased on ${time(receipt.erased)}: ${receipt.statement}.
           ${receipt.unknown ? NOBODY : ""}
+          ${earlier ? "The cluster was restored or recovered since, which undoes an erasure that came after the backup." : ""}
           ${compromised ? "The thief could have made this receipt too. Erase the person again for a new one." : ""}</p>
           ${terminal(`cloakroom receipts keys --addr ${state.snapshot.value?.api_addr} ${state.snapshot.value?.flags} > keys.json\ncloakroom receipts verify --keys keys.json FILE`)}`
         : ""

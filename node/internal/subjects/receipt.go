@@ -4,9 +4,12 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/receiptkey"
 	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/securemem/keyring"
 )
@@ -18,11 +21,12 @@ const (
 	contextFields  = "fields-receipt"
 )
 
-// receiptBody is the statement in an erasure receipt. It depends only on the shard's tombstone, so a
-// repeated DELETE gives the same bytes and the same signature (Ed25519 is deterministic).
+// receiptBody is the statement in an erasure receipt. Within one history, it depends only on the shard's tombstone,
+// so a repeated DELETE gives the same bytes and the same signature (Ed25519 is deterministic).
 type receiptBody struct {
 	Format    int    `json:"format"`
 	Cluster   string `json:"cluster"`
+	History   string `json:"history,omitempty"` // see historyName; 0.12.0 and older name none
 	ID        string `json:"id"`
 	Erased    string `json:"erased"` // RFC 3339, by shard time
 	Version   string `json:"version"`
@@ -52,9 +56,11 @@ type signedReceipt struct {
 
 // receiptOf returns the statement that a subject is no longer served. erased is in Unix seconds.
 func (s *Service) receiptOf(id cloakroom.Pseudonym, erased uint32, version cloakroom.Version) receiptBody {
+	view := s.cluster.Directory()
 	return receiptBody{
 		Format:    1,
-		Cluster:   s.cluster.Directory().ClusterID.String(),
+		Cluster:   view.ClusterID.String(),
+		History:   historyName(view, view.Lineage.ID),
 		ID:        id.String(),
 		Erased:    time.Unix(int64(erased), 0).UTC().Format(time.RFC3339),
 		Version:   version.String(),
@@ -107,29 +113,46 @@ func (s *Service) sign(purpose string, body receiptBody) []byte {
 		Receipt:   body,
 		Signed:    base64.StdEncoding.EncodeToString(signed),
 		Signature: base64.StdEncoding.EncodeToString(s.keys.Sign(purpose, signed)),
-		Key:       keys[len(keys)-1].ID,
+		Key:       receiptkey.ID(keys[len(keys)-1].Key, body.Cluster, body.History),
 	})
 }
 
-// PublicKeys returns the public signing keys, present and past. Compromised ones have a list of their own, so that
-// a program that does not know the difference refuses their signatures.
+// historyName returns the name of a lineage in receipts. The first one has no id, and is named after the cluster.
+func historyName(view *directory.View, lineage directory.ID) string {
+	if lineage == (directory.ID{}) {
+		return view.ClusterID.String()
+	}
+	return lineage.String()
+}
+
+// PublicKeys returns the public signing keys, present and past, once for each history that has led to the present one.
+// Compromised ones have a list of their own, so that a program that does not know the difference refuses their
+// signatures.
 func (s *Service) PublicKeys() []byte {
 	type key struct {
 		ID        string    `json:"id"`
+		History   string    `json:"history"`
 		Algorithm string    `json:"algorithm"`
 		Key       []byte    `json:"key"` // base64
 		NotBefore time.Time `json:"not_before"`
 	}
+	view := s.cluster.Directory()
+	lineages := append(slices.Clone(view.Lineage.Before), view.Lineage.ID)
 	listOf := func(keys []keyring.PublicKey) (list []key) {
-		for _, k := range keys {
-			list = append(list, key(k))
+		for _, lineage := range lineages {
+			history := historyName(view, lineage)
+			for _, k := range keys {
+				id := receiptkey.ID(k.Key, view.ClusterID.String(), history)
+				list = append(list, key{id, history, k.Algorithm, k.Key, k.NotBefore})
+			}
 		}
 		return list
 	}
 	return mustJSON(struct {
-		Keys        []key `json:"keys"`
-		Compromised []key `json:"compromised,omitempty"`
-	}{listOf(s.keys.PublicKeys()), listOf(s.keys.CompromisedKeys())})
+		History     string `json:"history"`
+		Keys        []key  `json:"keys"`
+		Compromised []key  `json:"compromised,omitempty"`
+	}{historyName(view, view.Lineage.ID), listOf(s.keys.PublicKeys()), listOf(s.keys.CompromisedKeys())})
 }
 
 // mustJSON marshals a value of this package, which cannot fail.

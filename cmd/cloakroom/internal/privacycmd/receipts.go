@@ -29,7 +29,7 @@ func receiptsKeysCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "keys",
 		Short: "Print the public keys that receipts are signed with",
-		Long:  "Keys prints the cluster's public signing keys. Keep them as keys.json beside your receipts.",
+		Long:  "Keys prints the cluster's public signing keys. Keep them as keys.json beside your receipts,\nand fetch them again after a restore or a recovery.",
 		Args:  cobra.NoArgs,
 		RunE: dialer.APIRunE(func(ctx context.Context, server *client.Client, _ []string) error {
 			keys, err := server.Keys(ctx)
@@ -50,7 +50,8 @@ func receiptsVerifyCommand(env *cli.Env) *cobra.Command {
 one states. It fails if any is not valid. It needs no server and no token.
 
 A receipt proves only as much as the keys do. Get them from the cluster yourself,
-with 'cloakroom receipts keys', and not from the sender of the receipt.`,
+with 'cloakroom receipts keys', and not from the sender of the receipt. The receipt
+of a restored copy, such as a rehearsal, is not valid with the original's keys.`,
 		RunE: func(_ *cobra.Command, files []string) (failed error) {
 			if len(files) == 0 {
 				files = []string{"-"}
@@ -192,6 +193,9 @@ func statementOf(r client.Receipt) string {
 	}
 	if r.BlockedSources > 0 {
 		text += fmt.Sprintf(", %d source(s) blocked", r.BlockedSources)
+	}
+	if r.EarlierHistory {
+		text += "; signed before the cluster was restored or recovered, which undoes an erasure that came after the backup"
 	}
 	return text
 }
