@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"filippo.io/age"
+
 	"cloakroom/cmd/cloakroom/internal/upcmd"
 	"cloakroom/internal/test/upuser"
 )
@@ -51,6 +53,34 @@ func TestUpRotatesItsKeyAndReplacesItsShare(t *testing.T) {
 	want(`cloakroom keys confirm-share < keys/share`, "in force since 2")
 	want(`cat keys/share.old-`+fingerprint+` | cloakroom keys confirm-share 2>&1 || echo "code $?"`, "replaced", "code ")
 	want(`cloakroom keys rekey --cancel`+operator+` 2>&1 || true`, "no new shares wait")
+}
+
+func TestReplacingAShareFollowsItsLinkAndSurvivesInterruptions(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	u.Shell("mkdir disk; mv keys/share disk; ln -s ../disk/share keys/share")
+	p := u.Up()
+	const replace = "cloakroom keys rekey --replace --share-file keys/share" + asOperator
+	const check = `; test -L keys/share; cloakroom keys confirm-share < disk/share | grep 'No new shares wait'
+		! ls keys/share.new keys/share.old-* disk/share.new 2>/dev/null | grep .`
+	identity, err := age.GenerateX25519Identity()
+	must(t, err)
+	order := "rm -rf out; cloakroom keys rekey --out out --share-file keys/share --custodian " + identity.Recipient().String() + asOperator
+	u.Shell(replace + check)
+
+	// It has stopped after the node made a share, which is in no file.
+	u.Shell(order + "; " + replace + check)
+
+	// The share that it has left is not the cluster's any more, but backups may need it.
+	u.Shell("left=$(ls disk/share.old-* | head -1); mv $left disk/share.new; " + replace + "; test -e $left" + check)
+
+	// It has stopped before it could move the new share into place. Release 0.12.0 kept that beside the link.
+	for _, pending := range []string{"disk/share.new", "keys/share.new"} {
+		u.Shell("cp disk/share before; " + replace)
+		p.End(syscall.SIGKILL)
+		u.Shell("cp disk/share after; mv disk/share " + pending + "; mv before disk/share")
+		p = u.Up()
+		u.Shell(replace + "; cmp after disk/share" + check)
+	}
 }
 
 func TestUpGetsNewKeysAsTheManualSays(t *testing.T) {

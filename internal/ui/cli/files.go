@@ -15,9 +15,6 @@ import (
 	"cloakroom/internal/wholefile"
 )
 
-// NewShareSuffix is appended to the name of a share file. The file with that name holds the new share during a rekey.
-const NewShareSuffix = ".new"
-
 // ReadFile returns the content of a file of at most 1 MiB, or of standard input for "-" and "".
 // what names the content in messages.
 func (env *Env) ReadFile(path, what string) ([]byte, error) { return env.ReadFileUpTo(path, what, 1) }
@@ -216,6 +213,3 @@ func TrimSecret(text []byte) []byte {
 	}
 	return bytes.TrimSpace(bytes.TrimPrefix(text, []byte(charset.Mark)))
 }
-
-// OldShareFile returns the path at which `keys rekey --replace` keeps the share with that fingerprint, which was at path.
-func OldShareFile(path, fingerprint string) string { return path + ".old-" + fingerprint }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
@@ -135,8 +134,8 @@ func (r *runner) shareFiles() []string {
 	if len(r.flags.shareCommands) > 0 || (r.flags.share == "" && !exists(share)) {
 		return nil
 	}
-	if _, err := os.Stat(share + cli.NewShareSuffix); err == nil { // `keys rekey --replace` was interrupted
-		return []string{share, share + cli.NewShareSuffix}
+	if pending := cli.NewShareFile(share); exists(pending) { // `keys rekey --replace` was interrupted
+		return []string{share, pending}
 	}
 	return []string{share}
 }
