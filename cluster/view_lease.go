@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/confirm"
 	"cloakroom/cluster/internal/groups"
@@ -14,6 +15,7 @@ import (
 	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/internal/notify"
 	"cloakroom/cluster/wire"
+	"cloakroom/internal/wait"
 )
 
 // viewLeases renews the lease of this node's view, and grants view leases while this node leads the
@@ -72,6 +74,19 @@ func (c *Cluster) CatchUp() bool {
 		return true
 	}
 	return !c.Stale(c.LeasedView(), 0) && c.viewLeases.requestViewLease()
+}
+
+// freshViewTimeout is how long [Cluster.FreshView] waits. It is enough for an election.
+const freshViewTimeout = 5 * time.Second
+
+// FreshView returns a view with every change that the directory had committed before the call, or
+// [cloakroom.ErrUnavailable].
+func (c *Cluster) FreshView(ctx context.Context) (*directory.View, error) {
+	if !wait.Until(ctx, freshViewTimeout, c.CatchUp) {
+		return nil, cloakroom.Because(cloakroom.ErrUnavailable,
+			"this node cannot reach a majority, so what it knows may be out of date: ask another node")
+	}
+	return c.Directory(), nil
 }
 
 // renewViewLoop renews this node's view lease until the cluster closes. If Stale finds the lease expired although the last

@@ -185,7 +185,7 @@ paths:
       tags: [keys]
       summary: "Discard new shares that are not active yet"
       description: |
-        Needs the action `custody`.
+        Needs the action `custody`. It fails if nothing waits. After a rekey, a request waits only once a share has approved it.
       responses:
         "200":
           description: "The answer."
@@ -1444,6 +1444,7 @@ components:
               sealed: { type: boolean, description: "It has stopped serving, and its keys are wiped or about to be wiped." }
               stored: { type: boolean, description: "The node has stored the request on its disk." }
               reason: { type: string, description: "Why it is not sealed." }
+              age_ms: { type: integer, description: "How long ago the node was asked. Absent for the answering node." }
     Unseal:
       type: object
       additionalProperties: false
@@ -1567,6 +1568,7 @@ components:
             newest: { type: string, format: date-time, description: "The time of that copy. Later erasures and revocations may be missing." }
             wait_s: { type: integer, description: "Seconds until the leases of the missing nodes end." }
             unloaded: { type: integer, description: "How many shards an accepted restore has yet to load." }
+            shares: { type: string, description: "The fingerprint of the shares that are in force afterwards. Absent with new keys." }
             earlier_restore: { $ref: "#/components/schemas/EarlierRestore" }
             new_keys:
               type: object

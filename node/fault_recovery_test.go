@@ -25,9 +25,16 @@ func (l *testCluster) submitShare(share int, from string, gone ...string) sysapi
 }
 
 // recover runs a recovery to completion.
-func (l *testCluster) recover(from string, gone ...string) (p sysapi.RecoveryProgress) {
-	l.submitShare(0, from, gone...)
-	ticket := l.submitShare(1, from, gone...).Ticket
+func (l *testCluster) recover(from string, gone ...string) sysapi.RecoveryProgress {
+	return l.recoverWith(sysapi.RecoveryOrder{From: from, Gone: gone}, l.share(0), l.share(1))
+}
+
+// recoverWith gives the shares for an order, and runs it to completion.
+func (l *testCluster) recoverWith(order sysapi.RecoveryOrder, shares ...[]byte) (p sysapi.RecoveryProgress) {
+	var ticket string
+	for _, share := range shares {
+		ticket = must[sysapi.RecoveryShares](l.t)(l.node.Operators().OrderRecovery(l.t.Context(), order, share)).Ticket
+	}
 	await(l.t, "the recovery ends", func() bool {
 		var err error
 		p, err = l.node.Operators().FollowRecovery(ticket, true)

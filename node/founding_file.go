@@ -9,6 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/node/internal/seal"
 	"cloakroom/securemem/recovery"
 )
 
@@ -76,7 +77,7 @@ func decodeFounding(data []byte) (*foundingSpec, error) {
 func (f *foundingSpec) commands(keyringHash [32]byte, credential func(tokenHash [32]byte) directory.Digest) []directory.Command {
 	list := []directory.Command{
 		{SetKeyring: &directory.SetKeyring{Version: 1, Hash: keyringHash}},
-		{SetRecovery: directoryRecovery(&f.Recovery)},
+		{SetRecovery: seal.DirectoryRecovery(&f.Recovery)},
 		{SetSchema: &directory.SetSchema{Fields: f.Schema}},
 	}
 	for _, p := range f.Principals {
@@ -85,15 +86,6 @@ func (f *foundingSpec) commands(keyringHash [32]byte, credential func(tokenHash 
 		}})
 	}
 	return list
-}
-
-// directoryRecovery converts p to the directory's type.
-func directoryRecovery(p *recovery.Public) *directory.Recovery {
-	r := &directory.Recovery{Recipient: p.Recipient, Threshold: p.Threshold}
-	for _, hash := range p.Shares {
-		r.Shares = append(r.Shares, directory.Digest(hash))
-	}
-	return r
 }
 
 // check reports every fault of f.

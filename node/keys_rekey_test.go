@@ -19,6 +19,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
+	"cloakroom/securemem/keyring"
 )
 
 // newCustodians are the holders of new shares.
@@ -191,6 +192,62 @@ func TestABackupOpensWithTheSharesOfItsTime(t *testing.T) {
 			t.Errorf("backups with the other shares: %v, %v", withNew, withOld)
 		}
 		l.restore(before).accept().wantValues(d, "Ada Lovelace")
+	})
+}
+
+// The folder that the recovery starts from has missed a rekey, and the other copy of the directory has not.
+func TestARecoveryWithReplacedSharesSaysThatTheyAreBack(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		takeBackup(t, l.node, full) // so that no key is retired
+		oldFile := must[[]byte](t)(os.ReadFile(l.keyringFile("n1")))
+		confirm(t, l.node, custodiansFor(t, 1, 1).get(l.node, l.share(0), l.share(1))...)
+		await(t, "the rotation waits for a backup", func() bool { return waitsFor(t, l.node, "forget", "backup save") })
+		header := must[keyring.FileHeader](t)(keyring.ReadFileHeader(oldFile))
+		oldFile = must[[]byte](t)(l.node.Keyring().SealFile(header.Recovery))
+		from := filepath.Join(t.TempDir(), "backup.tar")
+		var file bytes.Buffer
+		l.must(l.node.Backups().WriteBackup(t.Context(), &file, full))
+		l.must(os.WriteFile(from, file.Bytes(), 0o600))
+		l.kill("n1")
+		l.must(os.WriteFile(l.keyringFile("n1"), oldFile, 0o600))
+		l.must(l.loseShards())
+
+		l.startSealed()
+		if p := l.recover(from); !strings.Contains(p.Error, "these shares were replaced") {
+			t.Fatalf("with a directory that knows better: %+v", p)
+		}
+		l.kill("n1")
+		l.must(os.WriteFile(l.keyringFile("n1"), oldFile, 0o600))
+		l.must(os.RemoveAll(filepath.Join(l.cfg.Folder, "directory")))
+		l.startSealed()
+		if p := l.recover(from); p.State != sysapi.Recovered || !strings.Contains(strings.Join(p.Plan.Warnings, ""), "back in force") {
+			t.Fatalf("got %+v with %+v", p, p.Plan)
+		}
+		l.powerCut("n1")
+	})
+}
+
+func TestARecoveryCompletesTheRekeyWhoseSharesHaveAuthorizedIt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		l.must(l.node.Declare(t.Context(), nil, leaver()))
+		c := custodiansFor(t, 1, 1)
+		c.order.Revoke = []string{"leaver"}
+		shares := c.get(l.node, l.share(0), l.share(1))
+		from := filepath.Join(t.TempDir(), "backup.tar")
+		l.must(os.WriteFile(from, takeBackup(t, l.node, full).data, 0o600))
+		confirm(t, l.node, shares...)
+		l.kill("n1")
+		l.must(os.RemoveAll(filepath.Join(l.cfg.Folder, "directory")))
+		l.startSealed()
+		if p := l.recoverWith(sysapi.RecoveryOrder{From: from}, shares...); p.State != sysapi.Recovered {
+			t.Fatalf("got %+v", p)
+		}
+		if !l.node.DirectoryView().PrincipalNamed("leaver").Revoked {
+			t.Error("the custodian who has left is not revoked")
+		}
+		must[*node.BackupContents](t)(takeBackup(t, l.node, full).verify(shares...))
 	})
 }
 

@@ -84,6 +84,17 @@ func (s *sealable) wantSealed(name string, asked int) {
 	}
 }
 
+// statesOf prints the nodes of a seal, without the ages of their answers.
+func statesOf(seal *sysapi.Seal) string {
+	if seal == nil {
+		return ""
+	}
+	for i := range seal.Nodes {
+		seal.Nodes[i].AgeMillis = 0
+	}
+	return fmt.Sprint(seal.Nodes)
+}
+
 func TestASealHoldsUntilCustodiansUnseal(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newSealable(t, 3, "continuous")
@@ -105,7 +116,7 @@ func TestASealHoldsUntilCustodiansUnseal(t *testing.T) {
 		s.start("n2")
 		await(t, "n1 knows the state of each node", func() bool {
 			got := s.nodes["n1"].node.Operators().Public().Seal
-			return got != nil && fmt.Sprint(got.Nodes) == "[{n1 true true } {n2 true false } {n3 false false it did not answer}]"
+			return statesOf(got) == "[{n1 true true  0} {n2 true false  0} {n3 false false it did not answer 0}]"
 		})
 		s.wantSealed("n2", 3)
 		if err := os.RemoveAll(unwritable); err != nil {
@@ -127,7 +138,14 @@ func TestASealHoldsUntilCustodiansUnseal(t *testing.T) {
 		}
 
 		// One unseal opens all nodes. n3 comes later with the old order, which seals nobody.
+		n3Is := func(state string) func() bool {
+			return func() bool {
+				return strings.Contains(statesOf(s.nodes["n1"].node.Operators().Public().Seal), "{n3 "+state)
+			}
+		}
+		await(t, "n3 counts as sealed", n3Is("true"))
 		s.kill("n3")
+		await(t, "a silent node no longer counts as sealed", n3Is("false"))
 		s.unseal(s.nodes["n2"])
 		s.waitAllReady()
 		s.start("n3").waitReady()

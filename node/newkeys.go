@@ -147,7 +147,11 @@ func (n *Node) newSecrets(view *directory.View, to *sysapi.Recipients, made *sys
 
 // newKeysOf describes a new keyring, and the shares and principals of spec, to the directory.
 func newKeysOf(ring *keyring.Keyring, spec *foundingSpec, view *directory.View, now time.Time) *directory.NewKeys {
-	k := &directory.NewKeys{Keyring: directory.SetKeyring{Version: ring.Version(), Hash: ring.Hash()}, Recovery: directoryRecovery(&spec.Recovery), At: now.Unix()}
+	k := &directory.NewKeys{
+		Keyring:  directory.SetKeyring{Version: ring.Version(), Hash: ring.Hash()},
+		Recovery: seal.DirectoryRecovery(&spec.Recovery),
+		At:       now.Unix(),
+	}
 	k.Recovery.Others = []string{seal.PublicRecovery(view.Recovery).Fingerprint()} // so that an old share file only causes a warning
 	for _, p := range spec.Principals {
 		first := directory.Principal{Name: p.Name, Grant: p.Grant}

@@ -185,8 +185,6 @@ func confirmShare(next *View, cmd *ConfirmShare) Result {
 	rekey.Recovery.Others = slices.DeleteFunc(slices.Clone(next.Recovery.Others), func(f string) bool { return f == rekey.Fingerprint })
 	next.Recovery = rekey.Recovery.withOther(rekey.Replaces)
 	next.Keys.Rekey, next.Keys.Rekeyed, next.Keys.Due = nil, cmd.At, true
-	for _, name := range rekey.Revoke {
-		revokePrincipal(next, &RevokePrincipal{Name: name}) // errors are ignored, so that the old shares are replaced regardless
-	}
+	next.revokeLeavers(&rekey)
 	return Result{}
 }

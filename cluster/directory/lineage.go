@@ -36,6 +36,7 @@ type Survivor struct {
 	ID      ID          // identifies the recovery
 	At      int64       // unix milliseconds
 	Seen    uint64      // the newest epoch that the node has seen
+	Shares  *Recovery   // the shares that have authorized the recovery; nil keeps those of the copy
 }
 
 // A recovery skips this many epochs and subkey numbers, because commands that the surviving copy
@@ -80,6 +81,7 @@ func (m *Machine) aloneView(s *Survivor) (*View, error) {
 	// Lost commands may have used or withdrawn any join token, request or approval.
 	next.JoinTokens = nil
 	next.endApprovals(func(*Approval) string { return "the cluster was restored or recovered" })
+	next.adoptShares(s.Shares, s.At/1000)
 	if next.Loader != nil { // the cluster may have run again after this copy was made
 		loader := *next.Loader
 		loader.Complete = Digest{}

@@ -75,6 +75,8 @@ type RecoveryPlan struct {
 	Warnings []string    `json:"warnings,omitempty"`
 	NewKeys  *NewKeys    `json:"new_keys,omitempty"`
 	Unloaded int         `json:"unloaded,omitempty"` // shards that an accepted restore has yet to load
+	// Shares is the fingerprint of the shares that are in force afterwards. It is empty with NewKeys.
+	Shares string `json:"shares,omitempty"`
 	// EarlierRestore is set if the backup of an accepted restore is of a restored cluster.
 	EarlierRestore *EarlierRestore `json:"earlier_restore,omitempty"`
 }

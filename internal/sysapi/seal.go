@@ -33,6 +33,9 @@ type SealedNode struct {
 	Sealed bool   `json:"sealed"`           // it has stopped serving, and its keys are gone or about to go
 	Stored bool   `json:"stored"`           // the order is on its disk
 	Reason string `json:"reason,omitempty"` // why it is not sealed
+	// AgeMillis is how long ago the node was asked, rounded up. It is 0 for the answering node, and for one that was
+	// not asked yet.
+	AgeMillis int64 `json:"age_ms,omitempty"`
 }
 
 // NotReached is the [SealedNode.Reason] of a node whose state is unknown.

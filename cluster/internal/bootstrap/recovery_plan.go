@@ -26,6 +26,10 @@ type Order struct {
 	// Directory and Shards are the two folders of a backup, as in local.Disk, or "" without a backup.
 	Directory, Shards string
 	File              string // a backup file, instead of those folders
+	// Shares have authorized the order, and are in force afterwards. nil keeps the directory's shares.
+	Shares *directory.Recovery
+	// Keyring is the version that the shares have opened. A copy of the directory may be several versions behind it.
+	Keyring directory.SetKeyring
 }
 
 // Plan describes what a recovery would do.
@@ -73,12 +77,42 @@ func (rc *Recoverer) Plan(ctx context.Context, order Order) (*Plan, error) {
 	if len(p.Shards) == 0 && !p.Alone {
 		return nil, stateError("there is nothing to recover: the directory and every shard have a majority. 'cloakroom nodes remove --dead' takes out a node that is gone")
 	}
+	if err := checkShares(p); err != nil {
+		return nil, err
+	}
 	if !p.Alone {
 		rc.warnOfRejoin(p)
 		warnOfRotation(p)
 	}
 	warnOfLoader(p)
 	return p, nil
+}
+
+// checkShares compares the shares that have authorized the order with the directory's. A directory with a majority
+// knows which are in force, so others are refused. A single copy may be out of date, so the plan only warns.
+func checkShares(p *Plan) error {
+	given := p.order.Shares
+	known := p.view.Recovery
+	rekey := p.view.Keys.Rekey
+	if given == nil || known == nil {
+		return nil
+	}
+	switch {
+	case given.Recipient == known.Recipient:
+	case !p.Alone:
+		return stateError("these shares were replaced: give those with the fingerprint %s", known.Fingerprint())
+	case p.view.HasReplaced(given):
+		p.Warnings = append(p.Warnings, "a rekey has replaced these shares with the set "+known.Fingerprint()+
+			", and this recovery puts them back in force: replace them again afterwards")
+	default:
+		p.Warnings = append(p.Warnings, "this copy of the directory is from before the shares were replaced: "+
+			"check that the custodians who have left are revoked afterwards")
+	}
+	if p.Alone && rekey != nil && rekey.Fingerprint != given.Fingerprint() {
+		p.Warnings = append(p.Warnings, "this recovery cancels the new shares "+rekey.Fingerprint+
+			", which wait for their custodians in this copy")
+	}
+	return nil
 }
 
 // warnOfRejoin warns if the return of removed nodes would make the recovery needless.

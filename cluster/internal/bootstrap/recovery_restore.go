@@ -27,6 +27,7 @@ func (rc *Recoverer) Restore(r *local.Restore) error {
 	if err != nil {
 		return err
 	}
+	s.Shares = r.Shares
 	newest := state.Load()
 	if r.Read != nil {
 		r.Read(newest)

@@ -89,13 +89,29 @@ func (rc *Recoverer) recoverDirectory(p *Plan) error {
 	if err != nil {
 		return err
 	}
+	s.Shares = p.order.Shares
 	if err := p.dirState.RecoverAlone(s); err != nil {
 		return err
 	}
 	if err := rc.reviveAll(p, p.dirState.Load(), p.apply); err != nil {
 		return err
 	}
+	if err := p.commitKeyring(p.order.Keyring); err != nil {
+		return err
+	}
 	return rc.install(p, self)
+}
+
+// commitKeyring brings the plan's copy of the directory up to a version of the keyring. The node could not start
+// otherwise.
+func (p *Plan) commitKeyring(ring directory.SetKeyring) error {
+	for version := p.dirState.Load().KeyringVersion + 1; version <= ring.Version; version++ {
+		next := directory.SetKeyring{Version: version, Hash: ring.Hash}
+		if err := p.apply(&directory.Command{SetKeyring: &next}); err != nil {
+			return fmt.Errorf("commit the keyring: %w", err)
+		}
+	}
+	return nil
 }
 
 // install makes the plan's copy of the directory the state of the new local replica self.

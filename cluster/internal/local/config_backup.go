@@ -21,6 +21,8 @@ type Restore struct {
 	Files  []string // all of them, the one with the newest directory first
 	Shards string   // the file to take the shards from
 	Known  int64    // when the first file was taken, in Unix milliseconds
+	// Shares open the first file, and are in force afterwards.
+	Shares *directory.Recovery
 
 	Memory int64 // an estimate of the record memory of all shards
 	Nodes  int   // if above 1, only one shard is loaded before so many nodes run

@@ -102,27 +102,38 @@ const (
 	seedTimeout = 15 * time.Minute
 )
 
-// runRecovery is the job for a recovery order. keys is the hash of the keyring that the custodians' shares decrypted.
-func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.RecoveryOrder, keys [32]byte, shown time.Time) error {
+// consent describes what the custodians have given for an order, and what they were told.
+type consent struct {
+	shares       *directory.Recovery
+	keyring      directory.SetKeyring // the version that the shares decrypted
+	unknownSince time.Time
+}
+
+// runRecovery is the job for a recovery order.
+func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.RecoveryOrder, given consent) error {
 	if !wait.Until(ctx, time.Minute, func() bool { return r.cfg.Stage.Unsealed() == nil }) {
 		return errors.New("this node does not come up: its log says why")
 	}
-	if keys != r.cfg.Keys.Keyring().Hash() {
+	if given.keyring.Hash != r.cfg.Keys.Keyring().Hash() {
 		return errors.New("the keyring file that the shares open does not hold the keys of this node")
 	}
 	if order.AcceptUnknownErasures {
-		return r.runAcceptance(ctx, j, shown)
+		return r.runAcceptance(ctx, j, given.unknownSince)
 	}
 	wait.Until(ctx, startTimeout, func() bool { return r.cfg.Stage.Get() == stage.Ready })
 	from, err := r.sourceOf(order, r.cfg.Keys.Keyring())
 	if err != nil {
 		return err
 	}
+	from.Shares = given.shares
+	from.Keyring = given.keyring
 	plan, err := r.cfg.Cluster.PlanRecovery(ctx, from)
 	if err != nil {
 		return err
 	}
-	j.setProgress(sysapi.RecoveryProgress{State: sysapi.Planned, Plan: planOf(plan, r.cfg.Cluster.LeasesLeft(plan))})
+	told := planOf(plan, r.cfg.Cluster.LeasesLeft(plan))
+	told.Shares = given.shares.Fingerprint()
+	j.setProgress(sysapi.RecoveryProgress{State: sysapi.Planned, Plan: told})
 	if err := j.awaitConfirmation(ctx); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/internal/seal"
@@ -83,9 +84,10 @@ func (r *Recoverer) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder,
 	if !order.AcceptUnknownErasures {
 		r.ordered.Store(true)
 	}
-	hash := ring.Hash()
+	given := consent{shares: seal.SharesOf(file), unknownSince: told.UnknownSince}
+	given.keyring = directory.SetKeyring{Version: ring.Version(), Hash: ring.Hash()}
 	r.job = r.startJob(told.Ticket, func(ctx context.Context, j *recoveryJob) error {
-		return r.runRecovery(ctx, j, order, hash, told.UnknownSince)
+		return r.runRecovery(ctx, j, order, given)
 	})
 	if r.cfg.Stage.Unsealed() == nil || !r.cfg.Unsealer.Deliver(ring) {
 		ring.Close()
@@ -107,7 +109,8 @@ func (r *Recoverer) collectorFor(order sysapi.RecoveryOrder) (*recovery.Collecto
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "a recovery is under way on this node")
 	}
 	fresh, file, err := r.cfg.Unsealer.NewCollector()
-	if err == nil && r.collector != nil && reflect.DeepEqual(r.order, order) && seal.SameShares(r.file, file) {
+	sameOrder := err == nil && r.collector != nil && reflect.DeepEqual(r.order, order)
+	if sameOrder && seal.SharesOf(r.file).Recipient == seal.SharesOf(file).Recipient {
 		return r.collector, file, nil
 	}
 	return fresh, file, err

@@ -50,6 +50,7 @@ func (r *Recoverer) runAcceptance(ctx context.Context, j *recoveryJob, shown tim
 	}
 	known := time.UnixMilli(r.cfg.Cluster.Directory().Restore.Known).UTC()
 	plan := &sysapi.RecoveryPlan{Alone: true, Newest: known, Shards: []sysapi.ShardPlan{}, Unloaded: r.cfg.Cluster.Directory().Unloaded()}
+	plan.Shares = r.cfg.Cluster.Directory().Recovery.Fingerprint()
 	plan.EarlierRestore = r.cfg.EarlierRestore()
 	j.setProgress(sysapi.RecoveryProgress{State: sysapi.Recovering, Plan: plan})
 	return nil

@@ -21,9 +21,10 @@ import (
 
 // reinstatements holds the request that each share was last given for. It keeps no share.
 type reinstatements struct {
-	mu    sync.Mutex
-	set   string            // fingerprint of the set of shares that the votes belong to
-	votes map[int]shareVote // keyed by the share's number
+	mu      sync.Mutex
+	set     string            // fingerprint of the set of shares that the votes belong to
+	lineage directory.ID      // of the directory when they were given
+	votes   map[int]shareVote // keyed by the share's number
 }
 
 type shareVote struct {
@@ -40,7 +41,11 @@ func (az *Authorizer) Reinstate(ctx context.Context, request sysapi.Reinstatemen
 }
 
 func (s *Service) acceptShare(ctx context.Context, request sysapi.Reinstatement, share []byte) (sysapi.ReinstateStatus, error) {
-	public := seal.PublicRecovery(s.cluster.Directory().Recovery)
+	view, err := s.cluster.FreshView(ctx)
+	if err != nil {
+		return sysapi.ReinstateStatus{}, err
+	}
+	public := seal.PublicRecovery(view.Recovery)
 	if public == nil {
 		return sysapi.ReinstateStatus{}, cloakroom.Because(cloakroom.ErrState, "this cluster has no shares")
 	}
@@ -56,8 +61,11 @@ func (s *Service) acceptShare(ctx context.Context, request sysapi.Reinstatement,
 	if err != nil {
 		return sysapi.ReinstateStatus{}, err
 	}
-	if set := public.Fingerprint(); r.set != set { // replaced shares no longer count
-		r.set, r.votes = set, nil
+	set := public.Fingerprint()
+	if r.set != set || r.lineage != view.Lineage.ID { // a rekey or a recovery ends the votes
+		r.set = set
+		r.lineage = view.Lineage.ID
+		r.votes = nil
 	}
 	status := r.vote(number, request, s.cfg.Uptime())
 	status.Needed = public.Threshold

@@ -18,6 +18,7 @@ import (
 	"cloakroom/cluster/disk"
 	"cloakroom/internal/backup"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/seal"
 	"cloakroom/securemem/keyring"
 )
 
@@ -260,6 +261,7 @@ func (s *Set) Restore(
 		Known:    s.Known(),
 		Memory:   s.People.Memory(),
 		Nodes:    s.Nodes,
+		Shares:   seal.DirectoryRecovery(&s.Files[0].KeyringHeader.Recovery),
 		Commands: commands,
 		Amend:    amend,
 	}

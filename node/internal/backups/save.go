@@ -52,6 +52,7 @@ var errChanged = cloakroom.Because(cloakroom.ErrUnavailable,
 // moment.
 func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.BackupOrder) error {
 	c := s.Node.Cluster
+	c.CatchUp() // for the shares in force; a node whose disk has failed cannot catch up, and must still give a backup
 	ring := s.Keys.Keyring()
 	view := c.Directory()
 	h := backup.NewHeader(view, c.Now().UnixMilli())

@@ -35,21 +35,21 @@ const settleTimeout = 2 * time.Second
 // openOrder is a [sysapi.RekeyOrder] that waits until enough custodians approve it with their current shares.
 type openOrder struct {
 	sysapi.RekeyOrder
-	hash  directory.Digest
-	given map[int]bool  // numbers of the shares that approve it
-	ends  time.Duration // uptime
+	hash    directory.Digest
+	given   map[int]bool  // numbers of the shares that approve it
+	ends    time.Duration // uptime
+	lineage directory.ID  // of the directory when the order was made
 }
 
-// view returns the directory, or why this node cannot change the shares.
-func (m *Rekeyer) view() (*directory.View, error) {
+// view returns the directory as it is now, or why this node can neither change nor vouch for the shares.
+func (m *Rekeyer) view(ctx context.Context) (*directory.View, error) {
 	if err := m.node.Stage.Get().Err(); err != nil {
 		return nil, err
 	}
-	view := m.node.Cluster.Directory()
-	if view.Recovery == nil {
+	if m.node.Cluster.Directory().Recovery == nil {
 		return nil, cloakroom.Because(cloakroom.ErrState, "this cluster keeps nothing on disk, and has no shares")
 	}
-	return view, nil
+	return m.node.Cluster.FreshView(ctx)
 }
 
 // hashOf returns the id of a rekey order: a hash of its content and of the recipient of the current shares.
@@ -60,7 +60,7 @@ func hashOf(order *sysapi.RekeyOrder, view *directory.View) directory.Digest {
 // OpenRekey lets custodians approve a rekey order with their shares. An earlier order keeps its approvals until this one gets its
 // first. If the order is approved already, the answer repeats the encrypted new shares.
 func (m *Rekeyer) OpenRekey(ctx context.Context, order sysapi.RekeyOrder) (sysapi.RekeyStatus, error) {
-	view, err := m.view()
+	view, err := m.view(ctx)
 	if err == nil {
 		order, err = CheckRekey(order, view)
 	}
@@ -73,15 +73,22 @@ func (m *Rekeyer) OpenRekey(ctx context.Context, order sysapi.RekeyOrder) (sysap
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.live(m.open) && m.open.hash == hash {
+	if m.live(m.open, view) && m.open.hash == hash {
 		return m.statusOf(m.open, view), nil
 	}
 	m.asked = &openOrder{RekeyOrder: order, hash: hash, given: map[int]bool{}, ends: m.node.Uptime() + recovery.ShareTimeout}
+	m.asked.lineage = view.Lineage.ID
 	return m.statusOf(m.asked, view), nil
 }
 
-// live reports whether o is an order that has not lapsed.
-func (m *Rekeyer) live(o *openOrder) bool { return o != nil && m.node.Uptime() < o.ends }
+// live reports whether o is an order that can still be approved. It ends when it lapses, with another rekey, and
+// with a recovery.
+func (m *Rekeyer) live(o *openOrder, view *directory.View) bool {
+	if o == nil || m.node.Uptime() >= o.ends {
+		return false
+	}
+	return o.hash == hashOf(&o.RekeyOrder, view) && o.lineage == view.Lineage.ID
+}
 
 func (m *Rekeyer) statusOf(o *openOrder, view *directory.View) sysapi.RekeyStatus {
 	return sysapi.RekeyStatus{Order: hex.EncodeToString(o.hash[:]), Given: len(o.given), Needed: view.Recovery.Threshold,
@@ -91,7 +98,7 @@ func (m *Rekeyer) statusOf(o *openOrder, view *directory.View) sysapi.RekeyStatu
 // ApproveRekey counts a current share, which is in guarded memory, for the open order. With the last share
 // needed it makes the new ones.
 func (m *Rekeyer) ApproveRekey(ctx context.Context, order string, share []byte) (sysapi.RekeyStatus, error) {
-	view, err := m.view()
+	view, err := m.view(ctx)
 	if err != nil {
 		return sysapi.RekeyStatus{}, err
 	}
@@ -103,11 +110,11 @@ func (m *Rekeyer) ApproveRekey(ctx context.Context, order string, share []byte) 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	meant := func(o *openOrder) bool {
-		return m.live(o) && hex.EncodeToString(o.hash[:]) == order && o.hash == hashOf(&o.RekeyOrder, view)
+		return m.live(o, view) && hex.EncodeToString(o.hash[:]) == order
 	}
 	anew := false
 	if meant(m.asked) {
-		anew = m.live(m.open)
+		anew = m.live(m.open, view)
 		m.open, m.asked = m.asked, nil
 	}
 	o := m.open
@@ -145,30 +152,37 @@ func (m *Rekeyer) approved(ctx context.Context, order directory.Digest) (sysapi.
 	return status, m.save(ctx)
 }
 
-// CancelRekey drops the open order, and new shares that not all custodians have confirmed yet.
+// CancelRekey drops the open order, and new shares that not all custodians have confirmed yet. It fails if there
+// are neither.
 func (m *Rekeyer) CancelRekey(ctx context.Context) error {
-	view, err := m.view()
+	view, err := m.view(ctx)
 	if err != nil {
 		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	wasOpen := m.live(m.open) || m.live(m.asked)
+	// After a rekey, an order without a share may be that of a late custodian, who means to cancel that rekey.
+	wasOpen := m.live(m.open, view) || (view.Keys.Rekeyed == 0 && m.live(m.asked, view))
 	m.open, m.asked = nil, nil
 	if rekey := view.Keys.Rekey; rekey != nil {
 		return m.commit(ctx, "rekey-cancel", rekey.Fingerprint, &directory.Command{ConfirmShare: &directory.ConfirmShare{Fingerprint: rekey.Fingerprint, Cancel: true}})
 	}
-	if !wasOpen {
-		return cloakroom.Because(cloakroom.ErrState, "no new shares wait, and this node has no open order")
+	if wasOpen {
+		return nil
 	}
-	return nil
+	reason := "no new shares wait, and this node has no open order"
+	if current, _ := ShareSets(view); !current.Since.IsZero() {
+		reason += fmt.Sprintf(": the last rekey has finished, and the shares %s have been in force since %s",
+			current.Fingerprint, current.Since.Format(time.RFC3339))
+	}
+	return cloakroom.Because(cloakroom.ErrState, reason)
 }
 
 // ConfirmShare records that a custodian has received a new share. share is in guarded memory. The new shares replace
 // the old ones when all are confirmed, and ConfirmShare then rewrites this node's keyring file so that they decrypt it.
 // A share is still accepted after that, so the call can be repeated.
 func (m *Rekeyer) ConfirmShare(ctx context.Context, share []byte) (told sysapi.ConfirmedShare, err error) {
-	view, err := m.view()
+	view, err := m.view(ctx)
 	if err != nil {
 		return told, err
 	}

@@ -64,7 +64,7 @@ func MakeRekey(memory *securemem.Memory, cluster directory.ID, order sysapi.Reke
 		}
 	}()
 	made := &directory.Rekey{Fingerprint: public.Fingerprint(), Revoke: order.Revoke}
-	made.Recovery.Recipient, made.Recovery.Threshold = public.Recipient, public.Threshold
+	made.Recovery = *seal.DirectoryRecovery(public)
 	for i, share := range shares {
 		holder, err := recovery.ParseHolder(order.Custodians[i])
 		if err != nil {
@@ -74,7 +74,7 @@ func MakeRekey(memory *securemem.Memory, cluster directory.ID, order sysapi.Reke
 		if err != nil {
 			return nil, err
 		}
-		made.Deliveries, made.Recovery.Shares = append(made.Deliveries, file), append(made.Recovery.Shares, directory.Digest(public.Shares[i]))
+		made.Deliveries = append(made.Deliveries, file)
 	}
 	return made, nil
 }
@@ -99,5 +99,5 @@ func ShareSets(view *directory.View) (current, pending *sysapi.ShareSet) {
 }
 
 func setOf(r *directory.Recovery) *sysapi.ShareSet {
-	return &sysapi.ShareSet{Fingerprint: seal.PublicRecovery(r).Fingerprint(), Threshold: r.Threshold, Count: len(r.Shares)}
+	return &sysapi.ShareSet{Fingerprint: r.Fingerprint(), Threshold: r.Threshold, Count: len(r.Shares)}
 }

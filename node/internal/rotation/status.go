@@ -40,7 +40,10 @@ func (r *Rotator) Progress(ctx context.Context) (sysapi.KeysStatus, error) {
 	if err := r.node.Stage.Get().Err(); err != nil {
 		return sysapi.KeysStatus{}, err
 	}
-	view := r.node.Cluster.Directory()
+	view, err := r.node.Cluster.FreshView(ctx) // custodians destroy shares on the strength of this answer
+	if err != nil {
+		return sysapi.KeysStatus{}, err
+	}
 	s := r.status(view)
 	if view.Keys.Phase != directory.Idle {
 		p := r.survey(ctx, view)

@@ -52,6 +52,7 @@ func (s *Sealer) NoOrder(ctx context.Context) bool {
 func (s *Sealer) exchange(ctx context.Context, timeout time.Duration) (open uint64) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	asked := s.node.Uptime()
 	var calls sync.WaitGroup
 	for _, n := range s.otherMembers() {
 		calls.Go(func() { // ends with ctx
@@ -60,9 +61,8 @@ func (s *Sealer) exchange(ctx context.Context, timeout time.Duration) (open uint
 			result := resultOf(n.Name, reply, err)
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			// A node that has stored the order stays sealed while it restarts or is off.
-			if s.state.Order != nil && (result.Reason != sysapi.NotReached || !s.others[n.Name].Stored) {
-				s.others[n.Name] = result
+			if s.state.Order != nil {
+				s.others[n.Name] = answer{result, asked}
 			}
 			if reply.Order == nil {
 				open = max(open, reply.Epoch)

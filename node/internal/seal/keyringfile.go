@@ -47,6 +47,21 @@ func PublicRecovery(r *directory.Recovery) *recovery.Public {
 	return p
 }
 
+// DirectoryRecovery is the inverse of [PublicRecovery].
+func DirectoryRecovery(p *recovery.Public) *directory.Recovery {
+	r := &directory.Recovery{Recipient: p.Recipient, Threshold: p.Threshold, Others: p.Others}
+	for _, hash := range p.Shares {
+		r.Shares = append(r.Shares, directory.Digest(hash))
+	}
+	return r
+}
+
+// SharesOf returns the set of shares that opens a file which [Unsealer.NewCollector] has returned.
+func SharesOf(file []byte) *directory.Recovery {
+	header, _ := keyring.ReadFileHeader(file) // NewCollector has checked it
+	return DirectoryRecovery(&header.Recovery)
+}
+
 // OpenKeyring decrypts a keyring file with the seed that was combined from shares, and destroys the seed.
 func (u *Unsealer) OpenKeyring(file []byte, seed *securemem.Secret) (*keyring.Keyring, error) {
 	defer seed.Destroy()
@@ -111,11 +126,4 @@ func (u *Unsealer) NewCollector() (*recovery.Collector, []byte, error) {
 func (u *Unsealer) damagedKeyring(err error) error {
 	u.node.Logger.Error("keyring file cannot be used", "error", err)
 	return cloakroom.Because(cloakroom.ErrState, "the keyring file of this node is damaged: unseal another node, it hands the keys over. If there is none, copy keyring.age from a backup into its folder")
-}
-
-// SameShares reports whether the same shares open two files that [Unsealer.NewCollector] has returned.
-func SameShares(a, b []byte) bool {
-	first, _ := keyring.ReadFileHeader(a) // NewCollector has checked both
-	second, _ := keyring.ReadFileHeader(b)
-	return first.Recovery.Recipient == second.Recovery.Recipient
 }

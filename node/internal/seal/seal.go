@@ -1,7 +1,6 @@
 package seal
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -38,13 +37,19 @@ type Sealer struct {
 
 	mu       sync.Mutex
 	state    state
-	stopping bool                         // SealerConfig.Stop was called
-	others   map[string]sysapi.SealedNode // what the other nodes have answered, by name
+	stopping bool              // SealerConfig.Stop was called
+	others   map[string]answer // the outcome of the latest call to each other node, by name
+}
+
+// answer is the outcome of a call to another node.
+type answer struct {
+	sysapi.SealedNode
+	asked time.Duration // uptime
 }
 
 // NewSealer returns a Sealer, and reads seal.json. An unreadable file counts as an order to seal.
 func NewSealer(cfg SealerConfig) *Sealer {
-	s := &Sealer{cfg: cfg, node: cfg.Node, others: map[string]sysapi.SealedNode{}}
+	s := &Sealer{cfg: cfg, node: cfg.Node, others: map[string]answer{}}
 	if s.node.Folder == nil {
 		return s
 	}
@@ -79,7 +84,7 @@ func (s *Sealer) Epoch() (epoch uint64, ordered bool) {
 	return now.Epoch, now.Order != nil
 }
 
-// Status returns the order that is in force and the last known state of each node, or nil without an order.
+// Status returns the order that is in force and the latest answer of each node, or nil without an order.
 func (s *Sealer) Status() *sysapi.Seal {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,7 +94,11 @@ func (s *Sealer) Status() *sysapi.Seal {
 	nodes := []sysapi.SealedNode{{Name: s.node.Name, Sealed: true, Stored: s.state.Stored}}
 	for _, n := range s.otherMembers() {
 		result := sysapi.SealedNode{Name: n.Name, Reason: sysapi.NotReached}
-		nodes = append(nodes, cmp.Or(s.others[n.Name], result))
+		if latest, ok := s.others[n.Name]; ok {
+			result = latest.SealedNode
+			result.AgeMillis = (s.node.Uptime() - latest.asked).Milliseconds() + 1
+		}
+		nodes = append(nodes, result)
 	}
 	return &sysapi.Seal{At: time.UnixMilli(s.state.Order.At).UTC(), Nodes: nodes}
 }

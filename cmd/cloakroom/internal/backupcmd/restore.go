@@ -207,6 +207,7 @@ func PrintRestore(w io.Writer, made *node.PreparedRestore, file *nodefile.File) 
 	}
 	fmt.Fprintf(w, "Erasures, revocations, restrictions, holds and blocks are unknown from %s on.\n",
 		made.UnknownSince.Format(time.RFC3339))
+	fmt.Fprintln(w, cli.SharesInForce(made.Shares))
 	if made.EarlierRestore != nil {
 		fmt.Fprintf(w, "warning: %s\n", made.EarlierRestore)
 	}

@@ -39,7 +39,8 @@ Name each node that will not come back:
 
 It needs no token. Instead, as many custodians as are needed to unseal must each run it
 with their share, and with the same --gone and --from. With the last share it shows what
-would be kept and lost, and changes nothing. --confirm carries that plan out.
+would be kept and lost, and changes nothing. --confirm carries that plan out. The shares
+that were given are in force afterwards.
 
 --from names a file of 'backup save', the copied folder of a stopped node, or a copy of
 a node's shards/aside, on the machine of the node that you call. Subjects that were
@@ -169,11 +170,20 @@ func warnOfEarlierRestore(env *cli.Env, earlier *client.EarlierRestore) {
 	}
 }
 
+// printSharesInForce names the shares of a cluster whose directory goes on from one copy, which cannot know of a
+// later rekey.
+func printSharesInForce(env *cli.Env, p *client.RecoveryPlan) {
+	if p.Shares != "" {
+		fmt.Fprintln(env.Out, cli.SharesInForce(p.Shares))
+	}
+}
+
 func printAccepted(env *cli.Env, p client.RecoveryProgress) error {
 	warnOfEarlierRestore(env, p.Plan.EarlierRestore)
 	if env.JSON {
 		return cli.PrintJSON(env.Out, p)
 	}
+	printSharesInForce(env, p.Plan)
 	if p.Plan.Unloaded > 0 {
 		_, err := fmt.Fprintf(env.Out, "The restore is accepted, as of %s. The cluster serves once it has loaded every shard.\n"+
 			"Join the other nodes now. `cloakroom health` says how many it waits for.\n", moment(p.Plan.Newest))
@@ -259,6 +269,7 @@ func printPlan(env *cli.Env, p *client.RecoveryPlan) error {
 	if p.Alone {
 		fmt.Fprintf(env.Out, "The directory goes on from one copy, as of %s.\nLater erasures and revocations may be missing: repeat them.\n", moment(p.Newest))
 		fmt.Fprintln(env.Out, "If the other nodes are only cut off, they go on serving until somebody stops them.")
+		printSharesInForce(env, p)
 	} else {
 		fmt.Fprintln(env.Out, "The directory has its majority: every erasure that it knows holds.")
 	}

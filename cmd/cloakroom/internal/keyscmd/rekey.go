@@ -178,7 +178,8 @@ shares become valid when every one of them has been confirmed, at any node:
   age -d -i key.txt custodian-1.share.age | cloakroom keys confirm-share
 
 The cluster then rotates its data key, which ends the undo of earlier changes.
-It needs no token. If no rekey is under way, it checks that a share is still valid.`,
+It needs no token. If no rekey is under way, it checks that a share is still valid.
+A node that cannot reach a majority refuses, because it cannot know.`,
 		Args: cli.WantArgs(0, "give the share on standard input, or name its file with --share-file"),
 	}
 	c.Flags().StringVar(&shareFile, "share-file", "", "file with the new share; standard input if not given")

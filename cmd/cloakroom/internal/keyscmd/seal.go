@@ -28,8 +28,8 @@ operator or custodian, and needs no majority.
 Only custodians can start the cluster again, with 'cloakroom unseal'. Until then, nodes
 do not use their --share-file or --share-command.
 
-It lists every node, and exits with 1 unless all are sealed and have stored the order to
-seal. Repeat it at the same node to see the list again.`,
+It lists every node, and exits with 1 unless all have answered this command that they
+are sealed and have stored the order to seal. Repeat it to ask them again.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return dialer.WithOperator(c.Context(), func(server *client.Client) error {
@@ -46,11 +46,13 @@ seal. Repeat it at the same node to see the list again.`,
 }
 
 // slowNodeTimeout is how long the command waits for nodes that have not answered the first call in time.
-const slowNodeTimeout = 4 * time.Second
+// A sealed node calls the others at least every four seconds.
+const slowNodeTimeout = 5 * time.Second
 
 // orderSeal orders a seal. If the answer is incomplete or lost, or the node was sealed before, it reads the
 // outcome from the status of the node, which keeps calling the others after its restart.
 func orderSeal(ctx context.Context, server *client.Client, destroyData bool) (client.Seal, error) {
+	began := time.Now()
 	seal, err := server.SealCluster(ctx, destroyData)
 	if err == nil && complete(seal) || err != nil && !errors.Is(err, cloakroom.ErrSealed) && !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 		return seal, err
@@ -58,8 +60,10 @@ func orderSeal(ctx context.Context, server *client.Client, destroyData bool) (cl
 	ctx, cancel := context.WithTimeout(ctx, slowNodeTimeout)
 	defer cancel()
 	for wait.For(ctx, 100*time.Millisecond) == nil {
+		elapsed := time.Since(began)
 		if status, failed := server.PublicStatus(ctx); failed == nil && status.Seal != nil {
-			seal, err = mergeSeal(seal, *status.Seal), nil
+			seal = mergeSeal(seal, *status.Seal, elapsed)
+			err = nil
 		}
 		if err == nil && complete(seal) {
 			break
@@ -68,11 +72,16 @@ func orderSeal(ctx context.Context, server *client.Client, destroyData bool) (cl
 	return seal, err
 }
 
-// mergeSeal returns the newer outcome, now. A node that was sealed in before and is unreachable now still counts as sealed.
-func mergeSeal(before, now client.Seal) client.Seal {
+// mergeSeal adds the answers in now to those that the command has seen before. It ignores answers that are older than
+// the command, which has run for elapsed: custodians may have unsealed those nodes since then.
+func mergeSeal(before, now client.Seal, elapsed time.Duration) client.Seal {
 	for i, n := range now.Nodes {
-		at := slices.IndexFunc(before.Nodes, func(b client.SealedNode) bool { return b.Name == n.Name && b.Sealed })
-		if at >= 0 && n.Reason == client.NotReached {
+		isFresh := i == 0 || (n.AgeMillis > 0 && n.AgeMillis <= elapsed.Milliseconds())
+		if isFresh && n.Reason != client.NotReached {
+			continue
+		}
+		now.Nodes[i] = client.SealedNode{Name: n.Name, Reason: client.NotReached}
+		if at := slices.IndexFunc(before.Nodes, func(b client.SealedNode) bool { return b.Name == n.Name }); at >= 0 {
 			now.Nodes[i] = before.Nodes[at]
 		}
 	}
