@@ -25,6 +25,7 @@ const minReplacement = time.Second
 type Check struct {
 	chain  chain
 	stored map[Head]roles // the entries that the directory knows
+	edges  map[Head]bool  // the first and the last entry of each earlier extent
 	known  bool           // a stored head was found since the chain last started
 	first  Head           // the first entry that was read
 	proof  proof
@@ -50,7 +51,7 @@ type roles struct {
 
 // NewCheck returns a Check. kept holds any of the log's stored heads, in any order.
 func NewCheck(kept []Head) *Check {
-	c := &Check{chain: newChain(Head{}), stored: make(map[Head]roles, len(kept))}
+	c := &Check{chain: newChain(Head{}), stored: make(map[Head]roles, len(kept)), edges: map[Head]bool{}}
 	c.proof.runs = map[Head]uint64{}
 	for _, head := range kept {
 		c.stored[head] = roles{reported: true}
@@ -130,6 +131,12 @@ func (c *Check) line(number uint64, line []byte) {
 	log.closed = log.lost || hasAction(covered, ActionEnd)
 	if !log.lost {
 		log.written = stated
+	}
+	if log.secondAt.IsZero() && stated != log.start {
+		log.secondAt = log.to
+	}
+	if c.edges[stated] {
+		log.shared = appendNew(log.shared, stated)
 	}
 	c.noteStored(stated)
 }
@@ -215,11 +222,13 @@ func (c *Check) beginLog(number uint64, covered []byte, first Head) {
 		c.endLog(number, first.Seq)
 	}
 	c.logs = append(c.logs, extent{
-		first:  first.Seq,
-		from:   timeOf(covered),
-		line:   number,
-		folder: c.folders,
-		copied: c.copied,
+		first:     first.Seq,
+		start:     first,
+		firstLine: bytes.Clone(covered),
+		from:      timeOf(covered),
+		line:      number,
+		folder:    c.folders,
+		copied:    c.copied,
 	})
 	c.chain.head = Head{}
 	c.known = false
@@ -239,6 +248,8 @@ func (c *Check) beginLog(number uint64, covered []byte, first Head) {
 // no key, so anybody could have written the current chain, unless a stored [Head] was found in it.
 func (c *Check) endLog(number, next uint64) {
 	log := c.log()
+	c.edges[log.start] = true
+	c.edges[log.written] = true
 	provenByHead := c.known && (next == 1 || log.atHead)
 	endExplained := log.lost || c.apart || provenByHead
 	switch {

@@ -27,7 +27,12 @@ func (c *Check) Compare(want Expected) Report {
 	read.Last = c.chain.head
 	read.Proven = c.proof.proven
 	read.Unproven = c.proof.unproven()
-	r := compare(want, c.logs, read)
+	judged := comparison{Expected: want, logs: c.logs, report: compare(want, c.logs, read)}
+	for _, log := range c.logs {
+		judged.judgeDeleted(log, time.Now())
+	}
+	r := judged.report
+	slices.SortStableFunc(r.Faults, func(a, b Fault) int { return cmp.Compare(a.Line, b.Line) })
 	r.Unproven = append(r.Unproven, want.unnamed(r, c.logs, c.proof.runs)...)
 	slices.SortStableFunc(r.Unproven, func(a, b Range) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.First, b.First))
@@ -67,7 +72,6 @@ func compare(want Expected, logs []extent, read Report) Report {
 	for _, h := range want.Anchors {
 		c.judgeHead(h)
 	}
-	slices.SortStableFunc(c.report.Faults, func(a, b Fault) int { return cmp.Compare(a.Line, b.Line) })
 	return c.report
 }
 

@@ -27,7 +27,8 @@ type absentHead struct {
 	why  absence
 	when Span // in which entries may be absent with it
 
-	ofOtherChain bool // the directory knows its hash chain, and the files have nothing of that
+	logLine      uint64 // the first line of the extent that should have it, if any
+	ofOtherChain bool   // the directory knows its hash chain, and the files have nothing of that
 }
 
 // includes reports whether an absent head is one of the gap's entries.
@@ -46,7 +47,8 @@ func (c *comparison) addGap(g gap) { c.report.gaps = append(c.report.gaps, g) }
 func (c *comparison) addAbsentHead(h Anchor, why absence, log extent) {
 	r := c.confirmedOutline(h.Head)
 	ofOtherChain := r != nil && (log.first == 0 || len(c.logsOf(r)) == 0)
-	c.report.absentHeads = append(c.report.absentHeads, absentHead{h, why, c.timeOfAbsence(h), ofOtherChain})
+	absent := absentHead{Anchor: h, why: why, when: c.timeOfAbsence(h), logLine: log.line, ofOtherChain: ofOtherChain}
+	c.report.absentHeads = append(c.report.absentHeads, absent)
 	if why == headLost {
 		c.addUnprovenEnd(log)
 	}

@@ -96,6 +96,7 @@ const (
 	FaultEdit        FaultKind = iota // somebody has changed the files
 	FaultMissingFile                  // entries are missing between two files
 	FaultUnprovenEnd                  // the heads that would prove the end of an earlier log were lost
+	FaultDeleted                      // the oldest entries are gone too early, and audit.keep has not deleted them
 )
 
 func (r *Report) addFault(kind FaultKind, line uint64, text string) {

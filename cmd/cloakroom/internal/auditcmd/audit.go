@@ -90,9 +90,9 @@ Verify names all other entries, and says why they are not proven.
 
 Exit code 0: the files contradict no head, and lack no entry between their first one
 and the last that the cluster knows. Exit code 1: a log could not be read, or an entry
-was changed, removed, inserted or lost, and the output says which. Verify accepts a log
-whose oldest entries are gone, and says whether the cluster has confirmed that audit.keep
-deleted them. It skips exact copies of recent entries after an empty line, which a node
+was changed, removed, inserted or lost, and the output says which. The oldest entries of a
+log may be gone if audit.keep has deleted them, or if the first two that remain are 30
+days old. Verify skips exact copies of recent entries after an empty line, which a node
 may write during a rotation.
 
 --heads reads the heads from a file that 'audit heads --json' wrote earlier. With files,

@@ -98,10 +98,13 @@ func lastOf(files []*modelFile) modelLine {
 
 func newClusterModel(t *testing.T, seed uint64) *clusterModel {
 	m := &clusterModel{T: t, rand: rand.New(rand.NewPCG(seed, 117)), folders: map[string][]*modelFile{}}
-	m.now = time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	// In a bubble, the clock stands still, and some histories have entries on both sides of the 30 days.
+	m.now = time.Now().UTC().Truncate(time.Hour).Add(-month - []time.Duration{month, 12 * time.Hour, -month / 2}[seed%3])
 	m.start()
 	return m
 }
+
+const month = 30 * 24 * time.Hour
 
 // modelDisk is the [audit.File] of the running node.
 type modelDisk struct{ *clusterModel }

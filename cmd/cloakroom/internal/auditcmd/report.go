@@ -44,6 +44,10 @@ func verdict(r audit.Report) error {
 		return errors.New("entries are missing between files. The usual causes are a file that was left out or deleted, " +
 			"and logrotate's copytruncate, which drops what is written during the copy. " +
 			"Such a hole can hide a change of the entries before it")
+	case r.Has(audit.FaultDeleted):
+		return errors.New("recent entries are missing: they may be younger than 30 days, " +
+			"and the cluster has no record that audit.keep deleted them. " +
+			"Find out who has deleted their files, and let a tool such as logrotate keep them longer")
 	case len(r.Missing) > 0:
 		return cli.WithHint(errors.New("files are missing: they were left out, deleted or lost with a disk, "+
 			"or are on a node that is down; the proven entries are as they were written"),
@@ -127,8 +131,7 @@ var rangeTexts = map[audit.Reason]struct{ verdict, why string }{
 	audit.ReasonLost:        {"lost", "the cluster knows of them, and the files lack them"},
 	audit.ReasonTrimmed:     {"trimmed", "the cluster has confirmed that audit.keep deleted them"},
 	audit.ReasonUnconfirmedTrim: {"trimmed, but not confirmed", "the cluster has no record of that\n" +
-		"  unless logrotate, you, or audit.keep below level 7 have removed them, " +
-		"somebody has deleted them: look in the backups"},
+		"  unless you or a tool such as logrotate have removed them, somebody has deleted them: look in the backups"},
 }
 
 func printRange(w io.Writer, r audit.Report, entries audit.Range) {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"cloakroom/client"
@@ -20,13 +21,18 @@ import (
 // The rule of `audit verify`: whatever somebody does to the files, every entry that it counts as proven is the entry
 // that was written, and it names every other entry as unproven, trimmed or lost.
 func TestVerifyProvesOnlyWhatWasWrittenAndNamesTheRest(t *testing.T) {
-	var passes, accepted int
 	seeds := auditSeeds(t, testing.Short())
+	synctest.Test(t, func(t *testing.T) { checkTamperedLogs(t, seeds) })
+}
+
+func checkTamperedLogs(t *testing.T, seeds uint64) {
+	var passes, accepted int
 	dir := t.TempDir()
 	for seed := range seeds {
 		m := runModel(t, seed, 2+int(seed%2))
 		logs := m.store(dir)
 		logs.checkRule()
+		logs.checkRecentEntries()
 		if logs.acceptProposedLosses() {
 			accepted++
 			logs.checkRule()
@@ -43,13 +49,20 @@ func TestVerifyProvesOnlyWhatWasWrittenAndNamesTheRest(t *testing.T) {
 }
 
 func TestAnUneditedLogPassesAndOnlyLogrotateCausesUnconfirmedTrims(t *testing.T) {
+	seeds := auditSeeds(t, testing.Short()) / 4
+	synctest.Test(t, func(t *testing.T) { checkUneditedLogs(t, seeds) })
+}
+
+func checkUneditedLogs(t *testing.T, seeds uint64) {
 	dir := t.TempDir()
-	for seed := range auditSeeds(t, testing.Short()) / 4 {
+	for seed := range seeds {
 		m := runModel(t, seed, 0)
 		logs := m.store(dir)
 		logs.checkRule()
 		lossy := slices.Contains(m.steps, "lose end") || slices.Contains(m.steps, "lose log")
-		if logs.acceptProposedLosses() && !lossy {
+		logs.checkRecentEntries()
+		tooEarly := slices.Contains(m.steps, "logrotate") && time.Since(m.now) < month
+		if logs.acceptProposedLosses() && !lossy && !tooEarly {
 			m.fail("verify proposes to accept a loss")
 		}
 		r := logs.verifyCluster()
@@ -283,6 +296,33 @@ func (s *storedLogs) checkReport(form string, r audit.Report) {
 			return
 		}
 	}
+}
+
+// checkRecentEntries checks that verify fails if the files lack the start of a log, unless audit.keep has deleted it or
+// it is 30 days old. The oldest entry that is left may have been changed, and so may those that no head follows.
+func (s *storedLogs) checkRecentEntries() {
+	s.Helper()
+	if verdict(s.verifyCluster()) != nil {
+		return
+	}
+	there := entriesOf(&modelFile{s.content[s.export()]})
+	for _, e := range s.reported() {
+		life := strconv.Itoa(e.life)
+		outline := slices.IndexFunc(s.list.Chains, func(c client.AuditChain) bool { return slices.Contains(c.Lives, life) })
+		trimmed := slices.ContainsFunc(s.list.Chains[outline:], func(c client.AuditChain) bool { return e.Seq < c.First })
+		found := slices.ContainsFunc(there, func(l modelLine) bool { return l.Head == e.Head })
+		if !found && !trimmed && time.Since(e.at) < month && !s.isReplaced(e) {
+			s.fail("verify passes, although entry %d is gone after %s", e.Seq, time.Since(e.at))
+			return
+		}
+	}
+}
+
+// isReplaced reports whether a node has found another entry with that number in its files, or has written one, and
+// has gone on from there.
+func (s *storedLogs) isReplaced(e writtenEntry) bool {
+	there := entriesOf(&modelFile{s.content[s.export()]})
+	return s.life > e.life && slices.ContainsFunc(there, func(l modelLine) bool { return l.Seq == e.Seq })
 }
 
 func (s *storedLogs) wasWritten(text string) bool {

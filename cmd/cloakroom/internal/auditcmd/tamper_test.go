@@ -64,7 +64,7 @@ func remove(places []place, left string) {
 var tamperings = []string{
 	"edit", "edit and rehash", "edit before a hole", "edit before a hole", "edit before a cut", "times before a hole", "times",
 	"renumber", "hole", "cut a file", "cut the log", "backdated start", "remove a file", "swap files", "append", "closing line",
-	"remove the restarts", "prepend",
+	"remove the restarts", "prepend", "delete the start", "delete the start, and invent a copy",
 }
 
 // tamper does one thing that somebody with write access to the files could do.
@@ -121,6 +121,16 @@ func (m *clusterModel) tamper() {
 	case "backdated start":
 		chosen[0].set(formatLine(shiftedBy(-48*time.Hour)(chosen[0].entry()), chosen[0].entry().Head))
 		remove(places[:from], "")
+	case "delete the start":
+		remove(places[:to], "")
+	case "delete the start, and invent a copy":
+		invented := &modelFile{}
+		for _, p := range places[:to] {
+			invented.lines = append(invented.lines, p.file.lines[p.line])
+		}
+		rewrite(audit.Head{}, placesOf([]*modelFile{invented}), otherOutcome)
+		m.folders["n2"] = append(m.folders["n2"], invented)
+		remove(places[:to], "")
 	case "remove a file":
 		chosen[0].file.lines = nil
 	case "closing line":

@@ -9,10 +9,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/wait"
 	"cloakroom/node/audit"
 )
 
@@ -62,10 +64,7 @@ func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, loa
 	for _, node := range slices.Sorted(maps.Keys(byName)) {
 		result := nodeReportJSON{Node: node}
 		fmt.Fprintf(&text, "\n%s:\n", cli.Printable(node))
-		r, err := checkLogs(node, byName[node], heads)
-		for try := 0; try < 3 && errors.Is(err, cloakroom.ErrConflict); try++ { // a listed file was trimmed or compressed
-			r, err = checkAgain(ctx, server, node, load)
-		}
+		r, err := checkCurrent(ctx, server, node, byName[node], heads, load)
 		if err == nil {
 			printAuditReportText(&text, r)
 			result.Report = new(reportJSON(r))
@@ -95,17 +94,50 @@ func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, loa
 	return fmt.Errorf("the check has failed for %s", listFailures(failed))
 }
 
-// checkAgain lists the logs of one name anew, and checks them. It loads the heads anew too, which confirm a trim.
-func checkAgain(ctx context.Context, server *client.Client, node string, load headLoader) (audit.Report, error) {
-	heads, err := load(ctx)
-	if err != nil {
-		return audit.Report{}, err
+// trimReportTimeout is how long a check waits for the report of a trim, which a node sends after it has deleted a file.
+const trimReportTimeout = 2 * time.Second
+
+// checkCurrent is [checkLogs] for a running cluster. If the node has trimmed or compressed a file meanwhile, it loads
+// the heads and the list of files anew, up to three times.
+func checkCurrent(
+	ctx context.Context, server *client.Client, node string,
+	logs []client.AuditLog, heads client.AuditHeadList, load headLoader,
+) (audit.Report, error) {
+	for try := 0; ; try++ {
+		r, err := checkLogs(node, logs, heads)
+		if try == 3 {
+			return r, err
+		}
+		trimmed := r.Has(audit.FaultDeleted) && awaitTrim(ctx, node, heads, load)
+		if !trimmed && !errors.Is(err, cloakroom.ErrConflict) {
+			return r, err
+		}
+		if heads, err = load(ctx); err != nil {
+			return audit.Report{}, err
+		}
+		if logs, err = server.AuditLogs(ctx); err != nil {
+			return audit.Report{}, err
+		}
+		logs = slices.DeleteFunc(logs, func(log client.AuditLog) bool { return log.Node != node })
 	}
-	logs, err := server.AuditLogs(ctx)
-	if err != nil {
-		return audit.Report{}, err
+}
+
+// awaitTrim reports whether the cluster learns of a trim by that node which the known heads lack.
+func awaitTrim(ctx context.Context, node string, known client.AuditHeadList, load headLoader) bool {
+	return wait.Until(ctx, trimReportTimeout, func() bool {
+		heads, err := load(ctx)
+		return err == nil && firstKept(heads, node) > firstKept(known, node)
+	})
+}
+
+// firstKept returns the oldest entry that audit.keep has left of the newest log with that name.
+func firstKept(heads client.AuditHeadList, node string) (first uint64) {
+	for _, chain := range heads.Chains {
+		if chain.Node == node {
+			first = chain.First
+		}
 	}
-	return checkLogs(node, slices.DeleteFunc(logs, func(log client.AuditLog) bool { return log.Node != node }), heads)
+	return first
 }
 
 // onlyInBackups returns the nodes with entries that only the backups have.
