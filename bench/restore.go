@@ -269,7 +269,7 @@ func (n *node) saveBackup(ctx context.Context) (file backupFile, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return file, err
 	}
-	out, err := n.cliAs(ctx, "operator", "backup", "save", dir, "--keep", "1", "--json")
+	out, err := n.cliAs(ctx, "operator", "backup", "save", dir, "--keep", "1", "--incremental-audit=false", "--json")
 	if err == nil {
 		err = json.Unmarshal(out, &file)
 	}

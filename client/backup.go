@@ -159,3 +159,13 @@ func (c *Client) ReturnAuditPiece(ctx context.Context, name string, data []byte,
 	query := url.Values{"piece": {name}, "last": {strconv.FormatBool(last)}}
 	return invokeOnly(ctx, c, sysapi.BackupsReturnAudit.With(query), sysapi.Upload{Reader: bytes.NewReader(data)})
 }
+
+// RewrapAuditPiece returns a saved piece under the current key, which must have that epoch. name is that of the
+// piece in the folder.
+func (c *Client) RewrapAuditPiece(
+	ctx context.Context, name string, data []byte, epoch cloakroom.Epoch,
+) ([]byte, error) {
+	query := url.Values{"piece": {name}, "epoch": {strconv.Itoa(int(epoch))}}
+	piece, err := invoke(ctx, c, sysapi.BackupsRewrapAudit.With(query), sysapi.Upload{Reader: bytes.NewReader(data)})
+	return piece.Data, err
+}

@@ -494,7 +494,7 @@ paths:
                   members: { type: array, items: { type: string }, description: "The nodes that may have begun a log." }
                   lowest: { type: integer, description: "The oldest epoch that is not retired." }
                   retired: { type: object, additionalProperties: { type: array, items: { type: string } }, description: "By node, the ids of the last files that `audit.keep` has deleted." }
-                  chains: { type: array, items: { $ref: "#/components/schemas/AuditChain" }, description: "The hash chains that members write." }
+                  chains: { type: array, items: { $ref: "#/components/schemas/AuditChain" }, description: "The hash chains that members write, and the ended ones that were trimmed." }
         default: { $ref: "#/components/responses/Problem" }
     put:
       operationId: returnAuditBackup
@@ -548,6 +548,30 @@ paths:
                   to: { type: integer, description: "The offset at which the piece ends." }
                   tag: { type: string }
                   differs: { type: boolean, description: "There is no piece, because the file no longer has the bytes of the caller's last one." }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/backups/audit/rewrap:
+    post:
+      operationId: rewrapAuditBackup
+      tags: [keys]
+      summary: "Encrypt a saved piece of an audit log with the current key"
+      description: |
+        Needs the action `backup` or `operate`. The node checks the signature, and stores nothing. The answer is 409 if the current key has another epoch.
+      parameters:
+        - { name: piece, in: query, required: true, schema: { type: string }, description: "The name of the piece in the folder." }
+        - { name: epoch, in: query, required: true, schema: { type: integer }, description: "The epoch of the current key." }
+      requestBody:
+        required: true
+        content:
+          application/octet-stream: { schema: { type: string, format: binary } }
+      responses:
+        "200":
+          description: "The piece."
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  data: { type: string, format: byte }
         default: { $ref: "#/components/responses/Problem" }
   /v1/sys/backups/store:
     get:

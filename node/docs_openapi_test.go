@@ -199,6 +199,8 @@ func operatorCalls(t *testing.T, share string) []operatorCall {
 		{"operator", "GET", "/v1/sys/backups/audit", "", 200},
 		{"operator", "PUT", "/v1/sys/backups/audit?piece=../node.key", "{}\n", 400},
 		{"auditor", "PUT", "/v1/sys/backups/audit?piece=a", "{}\n", 403},
+		{"operator", "POST", "/v1/sys/backups/audit/rewrap?piece=../node.key&epoch=1", "{}\n", 400},
+		{"auditor", "POST", "/v1/sys/backups/audit/rewrap?piece=a&epoch=1", "{}\n", 403},
 		{"auditor", "GET", "/v1/sys/backups/audit", "", 403},
 		{"operator", "POST", "/v1/sys/backups/audit", `{"file":{"node":"n1","removed":"..","handle":"a:node.key","size":9},"epoch":1}`, 400},
 		{"operator", "GET", "/v1/sys/losses", "", 200},

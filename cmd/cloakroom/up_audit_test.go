@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/internal/backup"
 	"cloakroom/internal/test/upuser"
@@ -111,13 +112,15 @@ func TestAuditLogsOutliveRotationsKillsAndTwoRestores(t *testing.T) {
 func TestADeletedLogAndAnUnreadableFileAreReported(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	u.Up("--backup-to", "none")
-	ada, save := u.deposit(), "; cloakroom backup save backups --keep 2 --incremental-audit"+asOperator
+	ada, save := u.deposit(), "; cloakroom backup save backups --keep 2"+asOperator
 	u.readAs("staff-1", ada)
 	u.Shell("mkdir backups; echo xz >'my shop/data/audit.log.1.xz'" + save)
 	u.wantOutput("printf damage | dd of=$(ls backups/audit-*/*) bs=1 seek=2000 conv=notrunc; cloakroom backup verify backups 2>&1", "a piece that is damaged")
 	u.followBackups("let the node read every file of its log", func(string) { u.Shell("rm 'my shop/data/audit.log.1.xz'" + save) })
 	u.Shell("cloakroom backup verify backups --share-file keys/share 2>warnings; ! grep audit warnings")
+	u.poll("a head is reported", func() bool { return strings.Contains(u.Shell("cloakroom audit heads"+withAuditorToken), "n1") })
 	u.Shell("rm 'my shop/data/audit.log'" + save)
+	u.fails("cloakroom audit verify"+withAuditorToken, "recent entries are missing")
 	u.followBackups("take them out with `cloakroom backup verify", func(command string) {
 		u.Shell(strings.Replace(command, "SHARE", "keys/share", 1) +
 			`; for f in logs/n1/*; do case $f in *end*) ;; *) cp $f "my shop/data/audit.log.0-${f##*.}";; esac; done` + save)
@@ -125,6 +128,47 @@ func TestADeletedLogAndAnUnreadableFileAreReported(t *testing.T) {
 	// The last entries of the deleted file were those of the backup itself, and stay a gap.
 	if got := u.Shell("! cloakroom audit query --json --subject " + ada + withAuditorToken); !strings.Contains(got, "staff-1") || strings.Contains(got, "entries 1 to") {
 		t.Errorf("the saved entries are not back: %s", got)
+	}
+}
+
+func TestASavedEntryOutlivesATrimAndAKeyRotation(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	u.Shell("echo 'audit: { max_size: 64KiB, keep: 1 }' >>'my shop/node.yaml'")
+	u.Up("--backup-to", "none")
+	ada, save := u.deposit(), "cloakroom backup save backups --keep 1"+asOperator
+	u.readAs("staff-1", ada)
+	u.Shell("mkdir backups; " + save)
+	first := u.Shell("ls backups/audit-* | cut -d. -f3")
+	operator := u.operator()
+	u.poll("audit.keep has deleted the read", func() bool {
+		for range 100 {
+			_, err := operator.BackupAuditPiece(t.Context(), client.AuditPieceOrder{}) // the refusal is audited
+			if err == nil {
+				t.Fatal("an empty order was accepted")
+			}
+		}
+		return u.Shell(`cat 'my shop'/data/audit.log* | grep -c '"resolve"' || true`) == "0"
+	})
+	u.Shell(save + "; cloakroom keys rotate" + asOperator)
+	u.poll("only a backup without the old key is left", func() bool {
+		return u.Shell(save+" >/dev/null; tar -xOf backups/*.tar manifest.json | grep -cE '\"oldest_epoch\": *2' || true") == "1"
+	})
+	u.Shell("cloakroom backup verify backups --share-file keys/share --audit-out logs; grep '\"resolve\"' logs/n1/*" + first + "*")
+	if got := u.Shell("ls backups/audit-*/*.snap | cut -d. -f4,5 | sort -u"); got != "0.2" {
+		t.Errorf("the pieces have the versions and epochs %q, want 0.2", got)
+	}
+	u.Shell("cloakroom audit verify" + withAuditorToken + "; ! cloakroom health" + asOperator + " | grep 'some audit files'")
+}
+
+func TestSudoABackupByRootLeavesTheSavedLogsToTheOwnerOfTheFolder(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("giving a file away needs root")
+	}
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	u.Up("--backup-to", "none")
+	u.Shell("mkdir backups; chown 54321 backups; cloakroom backup save backups" + asOperator)
+	if got := u.Shell("stat -c %u backups/audit-* backups/audit-*/* | sort -u"); got != "54321" {
+		t.Errorf("the saved logs belong to %q", got)
 	}
 }
 
@@ -159,7 +203,7 @@ func TestAnAuditQueryReportsAGapForALogRestoredFromABackup(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	u.Up("--backup-to", "none")
 	ada := u.deposit()
-	u.Shell("mkdir backups 'my shop/data/audit-removed'; cloakroom backup save backups --incremental-audit" + asOperator +
+	u.Shell("mkdir backups 'my shop/data/audit-removed'; cloakroom backup save backups" + asOperator +
 		"; cloakroom backup verify backups --share-file keys/share --audit-out logs; mv logs/n1 'my shop/data/audit-removed/n3'")
 	wantParts(t, u.Shell("! cloakroom audit query --json --subject "+ada+withAuditorToken), "log was restored from a backup")
 }
@@ -224,7 +268,7 @@ func TestSudoAFullBackupDiskSavesPeopleInPreferenceToAuditLogs(t *testing.T) {
 	u.deposit()
 	u.awaitBackup("backups", 1)
 	u.wantBadBackups("the people are saved, but not all audit logs")
-	u.followBackups("give that disk more room, or lower audit.keep", func(string) { u.Shell("rm backups/filler") })
+	u.followBackups("give that disk more room", func(string) { u.Shell("rm backups/filler") })
 	u.awaitNothingLeft()
 }
 
@@ -245,7 +289,7 @@ func TestPiecesThatABackupReplacesMeanwhileAreStillRead(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	u.Up()
 	ada, dir := u.deposit(), u.Shell("mkdir backups; pwd")
-	save := "cloakroom backup save backups --incremental-audit" + asOperator
+	save := "cloakroom backup save backups" + asOperator
 	u.Shell(save)
 	sources, pieces, err := backupstore.Sources(t.Context(), []string{dir + "/backups"}, "", time.Time{}, nil, func(text string) { t.Error(text) })
 	must(t, err)
@@ -273,7 +317,7 @@ func TestPiecesThatABackupReplacesMeanwhileAreStillRead(t *testing.T) {
 func TestVerifyAdvisesReturningEntriesThatTheBackupsHave(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	u.Up("--backup-to", "none")
-	ada, save := u.deposit(), "cloakroom backup save backups --keep 2 --incremental-audit"+asOperator
+	ada, save := u.deposit(), "cloakroom backup save backups --keep 2"+asOperator
 	u.readAs("staff-1", ada)
 	u.Shell("mkdir backups; mv 'my shop/data/audit.log' 'my shop/data/audit.log.1'")
 	u.readAs("staff-2", ada)

@@ -226,7 +226,7 @@ func TestHealthSaysWhySavingHasStopped(t *testing.T) {
 	u.followBackups("it is cut short", func(string) { u.Shell("for f in backups/*.tar; do cloakroom backup verify $f || rm $f; done") })
 
 	const timer = "cloakroom backup save nightly --keep 2" + asOperator
-	u.Shell("mkdir nightly; " + timer + "; test $(ls nightly | wc -l) = 1")
+	u.Shell("mkdir nightly; " + timer + "; test $(ls nightly | grep -cv ^audit-) = 1")
 	u.Shell("mv nightly aside")
 	u.fails(timer, "want a folder that exists")
 	u.wantBadBackups("want a folder that exists")
@@ -275,7 +275,7 @@ func TestABackupJobWritesNothingBeneathTheMountPointOfAMissingDisk(t *testing.T)
 	loop.End(syscall.SIGTERM)
 	u.awaitNothingLeft()
 
-	u.Shell("rm mnt/*")
+	u.Shell("rm -r mnt/*")
 	u.fails(save, "cloakroom backup forget")
 	u.Shell("cloakroom backup forget $PWD/mnt" + asOperator + "; " + save)
 }

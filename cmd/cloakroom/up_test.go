@@ -270,7 +270,7 @@ func TestUpRestoresABackup(t *testing.T) {
 		timers=; for i in 1 2 3; do cloakroom backup save backups --keep 1 --token-file 'my shop/operator.token' & timers="$timers $!"; done
 		for timer in $timers; do wait $timer || true; done; cloakroom backup verify backups
 		cloakroom backup save backups --keep 1 --token-file 'my shop/operator.token'
-		test $(ls -A backups | wc -l) = 1; cloakroom backup verify backups --share-file share
+		test $(ls -A -I 'audit-*' backups | wc -l) = 1; cloakroom backup verify backups --share-file share
 		cloakroom backup save backups/later.tar --directory-only --token-file 'my shop/operator.token'
 		cloakroom backup verify backups --share-file share | grep later.tar
 		mkdir bare; cp backups/later.tar bare; cloakroom backup verify bare/later.tar; cloakroom backup verify bare backups

@@ -26,6 +26,9 @@ var (
 		Needs: needs(actions.Backup, actions.Operate), Audited: true, Repeat: true, Doc: "returns an encrypted piece of an audit log"}
 	BackupsReturnAudit = Endpoint[Upload, None]{Method: "PUT", Path: "/v1/sys/backups/audit", Name: "return-audit-backup", Query: true,
 		Needs: needs(actions.Backup, actions.Operate), Audited: true, Doc: "stores a saved piece of a lost node's audit log"}
+	BackupsRewrapAudit = Endpoint[Upload, EncryptedAuditPiece]{Method: "POST", Path: "/v1/sys/backups/audit/rewrap",
+		Name: "rewrap-audit-backup", Query: true, Needs: needs(actions.Backup, actions.Operate), Audited: true,
+		Doc: "encrypts a saved piece of an audit log with the current key"}
 )
 
 // AuditFileList answers [BackupsListAudit].
@@ -40,7 +43,7 @@ type AuditFileList struct {
 	Unreadable int                 `json:"unreadable,omitempty"` // how many of Gaps are only about one file
 	Retired    map[string][]string `json:"retired,omitempty"`    // by node: the ids of the last files that audit.keep has deleted
 
-	// Chains has the outline of each log that a member writes.
+	// Chains has the outline of each log that a member writes, and of each ended one that was trimmed.
 	Chains []AuditChain `json:"chains,omitempty"`
 }
 
@@ -73,7 +76,7 @@ type AuditPieceOrder struct {
 	Tag   string          `json:"tag,omitempty"` // of that piece
 }
 
-// EncryptedAuditPiece answers [BackupsTakeAudit].
+// EncryptedAuditPiece answers [BackupsTakeAudit]. In the answer to [BackupsRewrapAudit], only Data is set.
 type EncryptedAuditPiece struct {
 	Data    []byte `json:"data,omitempty"`
 	To      int64  `json:"to,omitempty"`

@@ -20,7 +20,7 @@ const (
 	OriginFormer
 	// OriginRunning is the log that a member writes.
 	OriginRunning
-	// OriginTrimmed is the part of that log before its first kept entry, which need not exist.
+	// OriginTrimmed is the part of a running or an ended log that audit.keep has deleted, as the directory confirms.
 	OriginTrimmed
 )
 
@@ -34,7 +34,7 @@ type BackupFile struct {
 }
 
 // OriginOf compares a saved file with the outlines and the files that the nodes have listed. It changes no argument.
-// An outline or a marker never assigns a file to the running log, because the pieces of that log can expire.
+// The pieces of a running or a trimmed log can expire, so a marker never assigns a file to either.
 func OriginOf(f BackupFile, list *sysapi.AuditFileList) Origin {
 	unconfirmed, listed := outlineFromFiles(f.Node, list.Files)
 	confirmed := openOutline(f.Node, list.Chains)
@@ -45,16 +45,22 @@ func OriginOf(f BackupFile, list *sysapi.AuditFileList) Origin {
 	beforeFirstFile := unconfirmed.FromStart && !f.Own && f.Start.Unix() <= unconfirmed.Began.Unix()
 	beforeOutline := confirmed.FromStart && f.Start.Unix() < confirmed.Began.Unix()
 	switch {
+	case slices.ContainsFunc(list.Chains, f.isTrimmedFrom):
+		return OriginTrimmed
 	case !member, beforeFirstFile:
 		return OriginLost
 	case !listed:
 		return OriginUnknown
 	case onNoNode && (beforeOutline || f.Marked):
 		return OriginFormer
-	case f.Start.Unix() < confirmed.KeptSince.Unix():
-		return OriginTrimmed
 	}
 	return OriginRunning
+}
+
+// isTrimmedFrom reports whether the file began between the start of a hash chain and its first kept entry.
+func (f BackupFile) isTrimmedFrom(chain sysapi.AuditChain) bool {
+	start := f.Start.Unix()
+	return chain.Node == f.Node && chain.Began.Unix() <= start && start < chain.KeptSince.Unix()
 }
 
 // openOutline returns the directory's record of the hash chain that a member is writing, or the zero value. Below

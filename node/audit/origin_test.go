@@ -17,7 +17,8 @@ func TestOriginOfTellsWhetherASavedFileIsOfARunningOrALostLog(t *testing.T) {
 	raised := []sysapi.AuditChain{{Node: "n1", End: "open", Began: began}}
 	older := []sysapi.AuditChain{{Node: "n1", End: "open", Began: at(1), FromStart: true}}
 	others := []sysapi.AuditChain{
-		{Node: "n1", End: "lost", KeptSince: at(200)},
+		{Node: "n1", End: "lost", Began: at(1), KeptSince: at(50)},
+		{Node: "n1", End: "lost", Began: at(160), KeptSince: at(200)},
 		{Node: "n2", End: "open", KeptSince: at(200)},
 	}
 	type list = sysapi.AuditFileList
@@ -39,11 +40,13 @@ func TestOriginOfTellsWhetherASavedFileIsOfARunningOrALostLog(t *testing.T) {
 		"outline is older than the log": {file{Start: at(99)}, list{Files: whole, Chains: older}, OriginLost},
 		"neither outline nor marker":    {file{Start: at(99)}, list{Files: trimmed}, OriginRunning},
 		"marker":                        {file{Start: at(99), Marked: true}, list{Files: trimmed}, OriginFormer},
-		"marker against the outline":    {file{Start: at(150), Marked: true}, list{Files: trimmed, Chains: open}, OriginFormer},
+		"marker against the outline":    {file{Start: at(150), Marked: true}, list{Files: trimmed, Chains: open}, OriginTrimmed},
 		"copy of a cancelled drain":     {file{Marked: true, Copied: true}, list{Files: trimmed}, OriginRunning},
 		"before the outline":            {file{Start: at(99)}, list{Files: trimmed, Chains: open}, OriginFormer},
 		"before level 7":                {file{Start: at(99)}, list{Files: trimmed, Chains: raised}, OriginRunning},
 		"before the first kept":         {file{Start: at(100)}, list{Files: trimmed, Chains: open}, OriginTrimmed},
+		"trimmed, and then removed":     {file{Start: at(170)}, list{Chains: others}, OriginTrimmed},
+		"kept, and then removed":        {file{Start: at(200)}, list{Chains: others}, OriginLost},
 		"the first kept":                {file{Start: at(200)}, list{Files: trimmed, Chains: open}, OriginRunning},
 		"outlines of other logs":        {file{Start: at(150)}, list{Files: trimmed, Chains: others}, OriginRunning},
 	} {

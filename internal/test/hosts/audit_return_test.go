@@ -17,7 +17,7 @@ func TestADeadNodesAuditLogIsRestoredFromBackupBeforeTheOldKeyRetires(t *testing
 	f.Shards = 1
 	n1 := f.startCluster(1, "n1", "n2", "n3")
 	f.depositPeople(n1, 1)
-	n3, save := f.Node("n3"), []string{"backup", "save", t.TempDir(), "--incremental-audit"}
+	n3, save := f.Node("n3"), []string{"backup", "save", t.TempDir()}
 	if a := n3.sendWithRetry(f.operators, f.Principal(n3, "reception", workerGrant...), "GET", "/v1/subjects/"+id, ""); a.code != 200 {
 		t.Fatal(a)
 	}

@@ -129,7 +129,7 @@ func TestIntegrationTheBackupGuideWorksAsWritten(t *testing.T) {
 	p.words = append(p.words, " FINGERPRINT", " "+p.find(p.enter("Take a backup", 1), `cluster +(\S+)`))
 	p.find(n1.Do("operator", "status"), `backup +20`)
 	p.find(p.enter("Put the logs into one backup", 1), "the audit logs")
-	p.try("cloakroom backup save backups/cloakroom --incremental-audit") // the next block fails without it
+	p.try("cloakroom backup save backups/cloakroom") // the next block fails without it
 	p.find(p.enter("Put audit files back", 1), "The audit logs are in logs")
 	p.find(p.enter("Save backups to S3", 1), "is whole")
 	p.enter("With your own timer", 1)

@@ -27,7 +27,7 @@ func TestSoak(t *testing.T) {
 	s := newSoak(t, min(max(100, 14*seconds), 50000))
 	n1, folder := s.Node("n1"), t.TempDir()
 	saver := start(t, prepare(s.console.Command(t.Context(), s.Program, append(n1.At("operator"),
-		"backup", "save", folder, "--incremental-audit", "--every", max(time.Second, 2*period).String())...), s.Dir))
+		"backup", "save", folder, "--every", max(time.Second, 2*period).String())...), s.Dir))
 	var samples []soakSample
 	pace := time.Tick(min(time.Second, period/3))
 	for begun := time.Now(); len(samples) < count; <-pace {

@@ -214,7 +214,7 @@ func (m *Monitor) localFolderWarnings() (list []cluster.Warning) {
 		if len(s.OnlyLogs) > 0 {
 			list = append(list, cluster.Warning{Kind: healthcode.BackupLeft.String(),
 				Text:   "only " + s.Name + " has some audit files of " + strings.Join(s.OnlyLogs, ", ") + ", so queries lack them, and the folder may keep them for only 30 days",
-				Action: "take them out with `cloakroom backup verify " + shellWord(s.Name) + " --share-file SHARE --audit-out logs`, and put them back as \"Put audit files back\" in docs/operate/backups-audit-logs.md says; find out who deleted them, and if it was logrotate, let audit.keep do that instead"})
+				Action: "take them out with `cloakroom backup verify " + shellWord(s.Name) + " --share-file SHARE --audit-out logs`, and put them back as \"Put audit files back\" in docs/operate/backups-audit-logs.md says; find out who deleted them, and if it was logrotate, let it keep them for 30 days"})
 		}
 		if s.AuditGap != "" {
 			list = append(list, cluster.Warning{Kind: healthcode.BackupLeft.String(), Text: s.Name + " lacks audit entries of " + s.AuditGap,
@@ -223,7 +223,7 @@ func (m *Monitor) localFolderWarnings() (list []cluster.Warning) {
 		if s.AuditNearlyFull {
 			list = append(list, cluster.Warning{Kind: healthcode.AuditLimit.String(),
 				Text:   "the audit logs need over 80% of the room that " + s.Name + " has for them",
-				Action: "give that disk more room, or lower audit.keep: see \"Keep the log small\" in docs/govern/audit-disk.md"})
+				Action: "give that disk more room: see \"Make room for the saved log\" in docs/operate/backups-audit-logs.md"})
 		}
 	}
 	return list

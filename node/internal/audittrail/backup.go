@@ -22,6 +22,7 @@ func backupActions() []string {
 		sysapi.BackupsReport.Name,
 		sysapi.BackupsTakeAudit.Name,
 		sysapi.BackupsReturnAudit.Name,
+		sysapi.BackupsRewrapAudit.Name,
 	}
 }
 
@@ -36,11 +37,12 @@ func (t *Trail) Files(ctx context.Context) sysapi.AuditFileList {
 	return list
 }
 
-// newFileList returns a list without files. It has the directory's records of the hash chains that are still written.
+// newFileList returns a list without files. It has the directory's records of the hash chains that are still written,
+// and of those that were trimmed.
 func (t *Trail) newFileList() sysapi.AuditFileList {
 	list := sysapi.AuditFileList{Node: t.cfg.Node, Retired: map[string][]string{}}
 	for _, chain := range t.Heads().Chains {
-		if chain.IsOpen() {
+		if chain.IsOpen() || !chain.KeptSince.IsZero() {
 			list.Chains = append(list.Chains, chain)
 		}
 	}

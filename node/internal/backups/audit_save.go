@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/hex"
@@ -10,6 +11,7 @@ import (
 	"cloakroom"
 	"cloakroom/internal/backup"
 	"cloakroom/internal/sysapi"
+	"cloakroom/snapshot"
 )
 
 // tagBytes is how many bytes before the end of a piece its tag covers. They include the chain hash of a line that ends
@@ -64,15 +66,39 @@ func (s *Saver) TakeAudit(ctx context.Context, order sysapi.AuditPieceOrder) (sy
 // ReturnAudit checks the signature of a [backup.Piece] of a lost node's log, and adds its entries to this node's copy
 // of that log. last says that no further piece of the log follows.
 func (s *Saver) ReturnAudit(ctx context.Context, p backup.Piece, body io.Reader, last bool) error {
-	stored, err := io.ReadAll(io.LimitReader(body, backup.MaxPieceBytes))
+	data, _, err := s.decryptPiece(p, body)
 	if err != nil {
 		return err
 	}
-	piece := backup.StoredPiece{Piece: p, Read: func() ([]byte, error) { return stored, nil }}
-	data, err := piece.Decrypt(s.Node.ClusterID, s.Keys.Keyring())
+	return s.Trail.StoreReturned(ctx, p.Node, p.File, p.From, data, last)
+}
+
+// RewrapAudit checks the signature of a [backup.Piece], and returns it under the current key, of that epoch.
+func (s *Saver) RewrapAudit(p backup.Piece, body io.Reader, epoch cloakroom.Epoch) ([]byte, error) {
+	data, created, err := s.decryptPiece(p, body)
 	if err != nil {
-		return cloakroom.Because(cloakroom.ErrMalformed,
+		return nil, err
+	}
+	ring := s.Keys.Keyring()
+	stored, err := p.Encrypt(data, s.Node.ClusterID, created, ring)
+	if current, _ := ring.SnapshotRecipient(); current != epoch {
+		return nil, cloakroom.Because(cloakroom.ErrConflict, "the keys changed meanwhile")
+	}
+	return stored, err
+}
+
+// decryptPiece returns the bytes of the log that a stored piece has, and when it was saved, in Unix milliseconds.
+func (s *Saver) decryptPiece(p backup.Piece, body io.Reader) (data []byte, created int64, _ error) {
+	stored, err := io.ReadAll(io.LimitReader(body, backup.MaxPieceBytes))
+	if err != nil {
+		return nil, 0, err
+	}
+	piece := backup.StoredPiece{Piece: p, Read: func() ([]byte, error) { return stored, nil }}
+	data, err = piece.Decrypt(s.Node.ClusterID, s.Keys.Keyring())
+	if err != nil {
+		return nil, 0, cloakroom.Because(cloakroom.ErrMalformed,
 			"the piece is damaged, renamed, of another cluster, or under a retired key")
 	}
-	return s.Trail.StoreReturned(ctx, p.Node, p.File, p.From, data, last)
+	header, err := snapshot.ReadHeader(bytes.NewReader(stored))
+	return data, header.Created, err
 }

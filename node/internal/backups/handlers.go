@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"strconv"
 
 	"cloakroom"
 	"cloakroom/internal/backup"
@@ -55,8 +56,24 @@ func Register(mux *operator.Mux, saver func() *Saver, noteJob func(principal str
 			}
 			return sysapi.None{}, err
 		})
+	operator.Handle(mux, sysapi.BackupsRewrapAudit,
+		func(_ context.Context, call *operator.Call, body sysapi.Upload) (sysapi.EncryptedAuditPiece, error) {
+			return rewrapAudit(saver(), call, body)
+		})
 	operator.Handle(mux, sysapi.BackupsStores,
 		func(context.Context, *operator.Call, sysapi.None) (sysapi.BackupStores, error) {
 			return saver().Stores(), nil
 		})
+}
+
+func rewrapAudit(saver *Saver, call *operator.Call, body io.Reader) (piece sysapi.EncryptedAuditPiece, _ error) {
+	query, err := call.Query("piece", "epoch")
+	p, valid := backup.ParsePiece(query.Get("piece"))
+	epoch, badEpoch := strconv.ParseUint(query.Get("epoch"), 10, 16)
+	if err != nil || !valid || badEpoch != nil {
+		return piece, cloakroom.Because(cloakroom.ErrMalformed,
+			"the query needs piece, with the name of a piece, and epoch")
+	}
+	piece.Data, err = saver.RewrapAudit(p, body, cloakroom.Epoch(epoch))
+	return piece, err
 }

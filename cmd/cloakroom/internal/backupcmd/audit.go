@@ -3,6 +3,8 @@ package backupcmd
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io/fs"
 	"strings"
 	"time"
 
@@ -16,6 +18,8 @@ import (
 
 // auditSlice is how long a loop saves audit logs before it looks for more urgent work.
 const auditSlice = 4 * time.Second
+
+var errUnlisted = errors.New("their folder cannot be listed")
 
 // auditState is the result of the last attempt to save the audit logs.
 type auditState struct {
@@ -34,15 +38,22 @@ func (r *series) saveAudit(ctx context.Context, server *client.Client, all bool)
 		return
 	}
 	err := r.saveAuditOnce(ctx, server, all)
-	if errors.Is(err, cloakroom.ErrConflict) { // a file or the key has changed meanwhile
+	for attempt := 1; attempt < saveAttempts && isAuditRace(err); attempt++ {
 		err = r.saveAuditOnce(ctx, server, all)
 	}
 	switch {
 	case errors.Is(err, backupstore.ErrUnfinished):
 		r.audit.unfinished = true
+	case errors.Is(err, errUnlisted) && !r.deletes(): // a plain save does not need the right to list
+		r.audit.warnings = append(r.audit.warnings, "the audit logs are not saved: "+cli.ErrorText(err))
 	case err != nil:
 		r.audit.failure = errors.New("the people are saved, but not all audit logs: " + cli.ErrorText(err))
 	}
+}
+
+// isAuditRace reports whether a file or the key has changed meanwhile, or another command has changed the pieces.
+func isAuditRace(err error) bool {
+	return errors.Is(err, cloakroom.ErrConflict) || errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrNotExist)
 }
 
 func (r *series) saveAuditOnce(ctx context.Context, server *client.Client, all bool) error {
@@ -94,7 +105,7 @@ func (r *series) returnAudit(
 ) (*backupstore.AuditLogs, error) {
 	logs, err := r.folder.AuditLogs(ctx, a.Header) // first, so that no other command's piece is newer than the list
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: %w", errUnlisted, err)
 	}
 	if round.AuditFileList, err = server.BackupAuditFiles(ctx); err != nil {
 		return nil, err
@@ -113,11 +124,21 @@ func (r *series) returnAudit(
 	return logs, err
 }
 
-// returnDuringRotation returns lost logs without a time limit,
+// prepareForRetirement returns lost logs and encrypts the pieces again, without a time limit,
 // because a rotation retires their key once it learns of the backup a.
-func (r *series) returnDuringRotation(ctx context.Context, server *client.Client, a *backup.Archive) {
-	if r.incrementalAudit && a.Shards > 0 && a.Oldest < a.Highest {
-		_, _ = r.returnAudit(ctx, server, a, new(backupstore.AuditRound)) // saveAudit follows, and reports what is left
+func (r *series) prepareForRetirement(ctx context.Context, server *client.Client, a *backup.Archive) {
+	rotating := a.Shards > 0 && a.Oldest < a.Highest
+	if !r.incrementalAudit || !rotating {
+		return
+	}
+	round := backupstore.AuditRound{Rewrap: server.RewrapAuditPiece}
+	logs, err := r.returnAudit(ctx, server, a, &round)
+	if err == nil && a.HasKey(round.Epoch) {
+		err = logs.Rewrap(ctx, round)
+	}
+	if err != nil {
+		Warner(r.env)("saved audit entries that no node has may now open only with an older backup: " +
+			cli.ErrorText(err))
 	}
 }
 

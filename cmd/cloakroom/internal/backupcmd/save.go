@@ -61,7 +61,10 @@ is stopped. Seconds after an erasure, restriction, objection, hold, block, revoc
 update or rekey, it saves the directory. After a failure it says why, and tries again. For
 a timer, --wait does that, and --addr may list several nodes, with commas.
 
-  cloakroom backup save /var/backups/cloakroom --every 4m --max-age 30d --incremental-audit
+  cloakroom backup save /var/backups/cloakroom --every 4m --max-age 30d
+
+A folder also gets the new entries of all audit logs. It keeps an entry while a node has
+it, and then for 30 days, or for --max-age if that is longer.
 
 For S3, set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and
 if needed AWS_REGION, AWS_SESSION_TOKEN and AWS_CA_BUNDLE.`,
@@ -98,9 +101,9 @@ if needed AWS_REGION, AWS_SESSION_TOKEN and AWS_CA_BUNDLE.`,
 		"afterwards, delete all but this many backups of this kind in the folder (default: delete none)")
 	c.Flags().BoolVar(&s.order.DirectoryOnly, "directory-only", false,
 		"save only erasures, holds, principals and the schema, and no people")
-	c.Flags().BoolVar(&s.order.Audit, "audit", false, "add the audit logs of all nodes")
-	c.Flags().BoolVar(&s.incrementalAudit, "incremental-audit", false,
-		"keep the audit logs of all nodes beside the backups, and store only their new entries each time")
+	c.Flags().BoolVar(&s.order.Audit, "audit", false, "put the whole audit logs of all nodes into the backup's file")
+	c.Flags().BoolVar(&s.incrementalAudit, "incremental-audit", true,
+		"in a folder, keep the audit logs of all nodes beside the backups")
 	c.Flags().StringVar(&every, "every", "", "keep running, and look for changes this often, such as 4m")
 	c.Flags().StringVar(&maxAge, "max-age", "",
 		"afterwards, delete backups older than this, and keep fewer of the others as they age "+
@@ -123,8 +126,8 @@ func (s *saver) checkFolderFlags(c *cobra.Command, isSeries bool, every, maxAge 
 		return cli.Usagef("--every and --max-age: want %s, and neither --keep nor --directory-only", aFolder)
 	case s.expireOld && (every != "" || !isSeries):
 		return cli.Usagef("--expire-old-backups: want %s, and neither --every nor --directory-only", aFolder)
-	case s.incrementalAudit && (s.order.Audit || !isSeries):
-		return cli.Usagef("--incremental-audit: want %s, and neither --audit nor --directory-only", aFolder)
+	case c.Flags().Changed("incremental-audit") && s.incrementalAudit && !isSeries:
+		return cli.Usagef("--incremental-audit: want %s, and no --directory-only", aFolder)
 	}
 	return nil
 }

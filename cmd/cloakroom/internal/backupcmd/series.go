@@ -78,7 +78,7 @@ const fewPeople = 20
 // runSeries saves to a folder, once or in a loop.
 func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, every, maxAge string) (err error) {
 	r := series{saver: s}
-	s.beforeNote = r.returnDuringRotation
+	s.beforeNote = r.prepareForRetirement
 	if every != "" || maxAge != "" {
 		if r.every, r.folder.MaxAge, err = ParseSchedule("--", every, maxAge); err != nil {
 			return err

@@ -123,6 +123,7 @@ type AuditRound struct {
 	sysapi.AuditFileList
 	Take    func(context.Context, sysapi.AuditPieceOrder) (sysapi.EncryptedAuditPiece, error)
 	Return  func(ctx context.Context, name string, data []byte, last bool) error
+	Rewrap  func(ctx context.Context, name string, data []byte, epoch cloakroom.Epoch) ([]byte, error)
 	Intact  func(backup.Piece, []byte) bool
 	MaxAge  time.Duration // of the backups
 	All     bool          // also save a log whose only new entries are those of the backups
@@ -170,7 +171,6 @@ func (s *AuditLogs) Save(ctx context.Context, r AuditRound) (onlyHere []string, 
 		}
 	}
 	files := listed(r.Files)
-	err = s.removeRetired(ctx, r.Retired, files)
 	s.checkSome(ctx, &r)
 	newestFirst := func(a, b fileKey) int { return files[b].Start.Compare(files[a].Start) }
 	for _, key := range slices.SortedFunc(maps.Keys(files), newestFirst) {
@@ -193,30 +193,6 @@ func (s *AuditLogs) Save(ctx context.Context, r AuditRound) (onlyHere []string, 
 		err = failure
 	}
 	return plan.onlyHere, err
-}
-
-// removeRetired deletes the pieces of the files that audit.keep has deleted on each node.
-// It continues after a failure, and returns the first one.
-func (s *AuditLogs) removeRetired(
-	ctx context.Context, retired map[string][]string, files map[fileKey]sysapi.AuditFile,
-) (firstFailure error) {
-	for node, ids := range retired {
-		for _, id := range ids {
-			key := keyOf(node, id)
-			f := files[key]
-			var err error
-			if f.Size == 0 && len(s.files[key]) > 0 { // no node has the file
-				err = s.removeIf(ctx, key, func(backup.Piece) bool { return true })
-				delete(s.files, key)
-			} else if f.Removed != "" { // a cancelled drain has left a copy, which may lack the end
-				err = s.removeIf(ctx, key, func(p backup.Piece) bool { return p.To > f.Size })
-			}
-			if firstFailure == nil {
-				firstFailure = err
-			}
-		}
-	}
-	return firstFailure
 }
 
 // checkSome reads pieces at random, until it has read eight or 1 MiB.
@@ -324,8 +300,8 @@ func isReplaced(old, current backup.Piece, savedTo int64, f *sysapi.AuditFile) b
 func (s *AuditLogs) addPiece(ctx context.Context, key fileKey, p backup.Piece, data []byte, reserve int64) error {
 	if s.free()-int64(len(data)) < reserve {
 		s.full = true
-		return fmt.Errorf("the last %d MiB of the disk are reserved for backups of the people: "+
-			"give it more room, or lower audit.keep", reserve>>20)
+		return fmt.Errorf("the last %d MiB of the disk are reserved for backups of the people: give it more room",
+			reserve>>20)
 	}
 	if s.damaged[p] {
 		_ = s.store.remove(ctx, p.Name()) // if it stays, writing fails or replaces it
@@ -366,6 +342,7 @@ func (s *AuditLogs) write(ctx context.Context, name string, data []byte) (err er
 	if err != nil {
 		return err
 	}
+	s.giveToOwner(name)
 	stored, err := s.read(ctx, name)
 	if err == nil && !bytes.Equal(stored, data) {
 		err = errors.Join(fmt.Errorf("%s%s was read back with other bytes", s, name), s.store.remove(ctx, name))
@@ -379,7 +356,11 @@ func (s *AuditLogs) makeFolder(ctx context.Context) error {
 		return nil
 	}
 	name := strings.TrimPrefix(s.folder, s.parent.folder)
-	return s.parent.add(ctx, name, func() error { return os.Mkdir(s.folder, 0o700) })
+	if err := s.parent.add(ctx, name, func() error { return os.Mkdir(s.folder, 0o700) }); err != nil {
+		return err
+	}
+	s.giveToOwner("")
+	return nil
 }
 
 var errUndeleted = errors.New("an old piece cannot be deleted")

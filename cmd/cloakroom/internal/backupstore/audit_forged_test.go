@@ -104,9 +104,11 @@ func (h *markerHistory) round() (expired int, _ error) {
 	for _, f := range h.all {
 		key := keyOf("n1", f.Handle)
 		onlySaved := len(h.folder.files[key]) > 0 && !f.gone.IsZero()
-		timeIsOver := f.backdated || h.now.Sub(f.gone) > keepMissingFor
-		mayExpire := onlySaved && !f.lost && timeIsOver && r.reachedAll()
-		mustExist := f.lost || !f.Start.Before(h.outline.KeptSince)
+		timeIsOver := f.backdated || h.now.Sub(f.gone) > 30*day
+		trimmed := f.Start.Before(h.outline.KeptSince)
+		mayExpire := onlySaved && !f.lost && timeIsOver && (trimmed || r.reachedAll())
+		oldEnough := f.Start.Before(h.running[0].Start) && h.now.Sub(h.running[0].Start) >= 30*day
+		mustExist := f.lost || (!trimmed && !oldEnough)
 		switch {
 		case len(plan.expired[key]) > 0 && !mayExpire:
 			return 0, fmt.Errorf("%+v expires", *f)

@@ -16,10 +16,6 @@ import (
 	"cloakroom/node/audit"
 )
 
-// keepMissingFor is the least time for which pieces stay after their file has left a running node's log
-// for no known reason.
-const keepMissingFor = 30 * day
-
 // missingInfix stands between a file and the time when it was first missed, in the name of an empty marker.
 const missingInfix = ".missing-"
 
@@ -38,7 +34,7 @@ type missingPlan struct {
 }
 
 // planMissing decides about the entries that only the folder has. It does no I/O, and changes neither s nor r.
-// A piece expires only if its log is running, every node has answered, and its marker is old enough.
+// A piece expires once its marker is old enough, if its file was trimmed or has left a running log.
 func (s *AuditLogs) planMissing(r *AuditRound, now time.Time) missingPlan {
 	plan := missingPlan{expired: map[fileKey][]backup.Piece{}}
 	files := listed(r.Files)
@@ -49,13 +45,20 @@ func (s *AuditLogs) planMissing(r *AuditRound, now time.Time) missingPlan {
 		if len(missing) == 0 {
 			continue
 		}
-		origin := r.originOf(pieces[0], files[key], former[key])
-		ofRunningLog := origin == audit.OriginRunning || origin == audit.OriginTrimmed
-		mayBeOnDownNode := !ofRunningLog && !r.reachedAll()
-		if origin != audit.OriginTrimmed && !mayBeOnDownNode {
+		var warn, expires bool
+		switch r.originOf(pieces[0], files[key], former[key]) {
+		case audit.OriginTrimmed:
+			expires = r.reachedAll() || !former[key] // the node that is down may have a copy
+		case audit.OriginRunning:
+			warn = !r.mayBeGone(key, pieces[0], now)
+			expires = r.reachedAll()
+		default:
+			warn = r.reachedAll()
+		}
+		if warn {
 			plan.onlyHere = append(plan.onlyHere, key.node)
 		}
-		if !ofRunningLog || !r.reachedAll() {
+		if !expires {
 			continue
 		}
 
@@ -63,7 +66,7 @@ func (s *AuditLogs) planMissing(r *AuditRound, now time.Time) missingPlan {
 		since, err := time.Parse(backup.NameTime, markers[marker])
 		if err != nil {
 			plan.newMissing = append(plan.newMissing, marker+missingInfix+now.UTC().Format(backup.NameTime))
-		} else if now.Sub(since) > max(keepMissingFor, r.MaxAge) {
+		} else if now.Sub(since) > max(audit.MinRetention, r.MaxAge) {
 			plan.expired[key] = missing
 		}
 		delete(markers, marker)
@@ -76,6 +79,14 @@ func (s *AuditLogs) planMissing(r *AuditRound, now time.Time) missingPlan {
 	slices.Sort(plan.onlyHere)
 	plan.onlyHere = slices.Compact(plan.onlyHere)
 	return plan
+}
+
+// mayBeGone reports whether a running log need not have the file of p, although the directory has no record of a trim.
+// Either the node says that audit.keep has deleted it, or it was old enough for another tool to do so.
+func (r *AuditRound) mayBeGone(key fileKey, p backup.Piece, now time.Time) bool {
+	oldest := r.oldestOwn(key.node).Start
+	oldEnough := p.Start < oldest.Unix() && now.Sub(oldest) >= audit.MinRetention
+	return oldEnough || slices.Contains(r.Retired[key.node], key.file)
 }
 
 // planFormer returns the saved files that an earlier node with a member's name has written, and plans a marker with
@@ -198,7 +209,7 @@ func (s *AuditLogs) toReturn(r *AuditRound) (list []backup.Piece) {
 	for key, pieces := range s.files {
 		f := files[key]
 		lost := len(pieces) > 0 && r.originOf(pieces[0], f, false) == audit.OriginLost
-		if !lost || slices.Contains(r.Retired[key.node], key.file) {
+		if !lost {
 			continue
 		}
 		version := newestVersion(pieces)

@@ -34,7 +34,7 @@ func newFakeLogs(t *testing.T) *fakeLogs {
 	at, err := Parse(t.TempDir())
 	must(t, err)
 	l := &fakeLogs{T: t, at: at, text: map[string]string{}}
-	l.Epoch, l.Take = 1, l.take
+	l.Epoch, l.Take, l.Rewrap = 1, l.take, l.rewrap
 	l.Retired, l.Intact = map[string][]string{}, func(_ backup.Piece, data []byte) bool { return !slices.Contains(data, '!') }
 	return l
 }
@@ -57,10 +57,17 @@ func (l *fakeLogs) take(_ context.Context, o sysapi.AuditPieceOrder) (p sysapi.E
 	return p, nil
 }
 
+func (l *fakeLogs) rewrap(_ context.Context, _ string, data []byte, _ cloakroom.Epoch) ([]byte, error) {
+	if l.calls++; l.calls == l.failAt {
+		return nil, errors.New("killed")
+	}
+	return data, nil
+}
+
 // rotate begins a new file of a node.
 func (l *fakeLogs) rotate(node string, first uint64) {
 	n := len(l.text)
-	l.Files = append(l.Files, sysapi.AuditFile{Node: node, Handle: fmt.Sprintf("%032x", n), First: first, Start: time.Unix(int64(n), 0)})
+	l.Files = append(l.Files, sysapi.AuditFile{Node: node, Handle: fmt.Sprintf("%032x", n), First: first, Start: time.Now().Add(time.Duration(n) * time.Second)})
 	l.grow(100)
 }
 
@@ -122,6 +129,13 @@ func TestInterruptedRoundsLoseNoAuditEntry(t *testing.T) {
 	l, random := newFakeLogs(t), rand.New(rand.NewPCG(1, 2))
 	l.rotate("n1", 1)
 	saved := map[string]int{}
+	check := func(handle string) {
+		text := l.stored(handle, 0)
+		if len(text) < saved[handle] || !strings.HasPrefix(l.text[handle], text) {
+			t.Fatalf("the folder had %d bytes of a file, and now has %d, or other ones", saved[handle], len(text))
+		}
+		saved[handle] = len(text)
+	}
 	for range 60 {
 		switch random.IntN(8) {
 		case 0:
@@ -134,19 +148,24 @@ func TestInterruptedRoundsLoseNoAuditEntry(t *testing.T) {
 		}
 		l.grow(random.IntN(90_000))
 		l.failAt = l.calls + 1 + random.IntN(3)
+		if random.IntN(8) == 0 {
+			l.open().Rewrap(t.Context(), l.AuditRound)
+		}
 		l.open().Save(t.Context(), l.AuditRound)
 		for _, f := range l.Files {
-			text := l.stored(f.Handle, 0)
-			if len(text) < saved[f.Handle] || !strings.HasPrefix(l.text[f.Handle], text) {
-				t.Fatalf("the folder had %d bytes of a file, and now has %d, or other ones", saved[f.Handle], len(text))
-			}
-			saved[f.Handle] = len(text)
+			check(f.Handle)
 		}
 	}
 	l.failAt = 0
 	l.save()
+	for handle := range l.text { // with the trimmed files
+		check(handle)
+	}
 	var surplus int64
 	for _, p := range l.open().Pieces(t.Context()) {
+		if slices.Contains(l.Retired["n1"], p.File) && p.File != l.Files[0].Handle {
+			continue
+		}
 		if surplus += p.To - p.From; p.Epoch != l.Epoch {
 			t.Errorf("%s has an old key", p.Name())
 		}
@@ -201,7 +220,7 @@ func TestAMissingOrDamagedPieceIsSavedAgain(t *testing.T) {
 	}
 }
 
-func TestPiecesOfATrimmedFileGoButThoseOfAMissingFileStayAtLeast30Days(t *testing.T) {
+func TestPiecesOfTrimmedAndOfMissingFilesStayAtLeast30Days(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLogs(t)
 		l.rotate("n2", 1)
@@ -216,12 +235,13 @@ func TestPiecesOfATrimmedFileGoButThoseOfAMissingFileStayAtLeast30Days(t *testin
 			oldest, pieces int
 			only           string
 		}{
-			{0, 0, 3, 3, "n1 n2"},
-			{20 * day, 0, 2, 3, "n2"}, // the file is back
-			{20 * day, 0, 3, 3, "n1 n2"},
-			{29 * day, time.Hour, 3, 3, "n1 n2"},
-			{2 * day, 90 * day, 3, 3, "n1 n2"},
-			{0, 0, 3, 2, "n1 n2"},
+			{0, 0, 3, 4, "n1 n2"},
+			{20 * day, 0, 2, 4, "n2"}, // the missing file is back
+			{9 * day, 0, 2, 4, "n2"},
+			{11 * day, 0, 3, 3, "n2"}, // the trimmed one expires, and the other is now old enough to go
+			{29 * day, time.Hour, 3, 3, "n2"},
+			{2 * day, 90 * day, 3, 3, "n2"},
+			{0, 0, 3, 2, "n2"},
 			{900 * day, 0, 3, 2, "n2"},
 		} {
 			<-time.After(step.after)
@@ -230,7 +250,8 @@ func TestPiecesOfATrimmedFileGoButThoseOfAMissingFileStayAtLeast30Days(t *testin
 				t.Errorf("step %d: only the folder has %q, and its pieces are %v", i, only, l.open().files)
 			}
 			if i == 0 {
-				golden.Check(t, "testdata/missing-marker-1.golden", []byte(strings.Join(l.open().others, "\n")))
+				markers := slices.Sorted(slices.Values(l.open().others))
+				golden.Check(t, "testdata/missing-marker-1.golden", []byte(markers[1]))
 			}
 		}
 	})
@@ -278,22 +299,23 @@ func TestOnlyPiecesOfLostLogsThatTheNodeLacksAreReturned(t *testing.T) {
 		return []sysapi.AuditFile{{Node: node, Removed: "n3", Handle: l.Files[0].Handle, Size: 100}, {Node: node, Removed: "n3", Handle: l.Files[1].Handle, Size: size}}
 	}
 	own := func(first uint64) []sysapi.AuditFile {
-		return []sysapi.AuditFile{{Node: "n3", Handle: "new", First: first, Start: time.Now(), Size: 1}}
+		return []sysapi.AuditFile{{Node: "n3", Handle: "new", First: first, Start: time.Now().Add(time.Hour), Size: 1}}
 	}
 	const whole = "100 false,100000 false,150100 true,"
 	for name, c := range map[string]struct {
 		list sysapi.AuditFileList
 		want string
 	}{
-		"removed":         {sysapi.AuditFileList{Node: "n1"}, whole},
-		"name used again": {sysapi.AuditFileList{Node: "n1", Files: own(1)}, whole},
-		"begun here":      {sysapi.AuditFileList{Node: "n1", Files: copies("n1", 100_000)}, "150100 true,"},
-		"begun elsewhere": {sysapi.AuditFileList{Node: "n1", Files: copies("n2", 100_000)}, whole},
-		"drained":         {list: sysapi.AuditFileList{Node: "n1", Files: copies("n2", 150_100)}},
-		"trimmed":         {list: sysapi.AuditFileList{Node: "n1", Files: own(9)}},
-		"member":          {list: sysapi.AuditFileList{Node: "n1", Members: []string{"n3"}}},
-		"node down":       {list: sysapi.AuditFileList{Node: "n1", Gaps: []string{"n2"}}},
-		"retired key":     {list: sysapi.AuditFileList{Node: "n1", Lowest: 2}},
+		"removed":          {sysapi.AuditFileList{Node: "n1"}, whole},
+		"name used again":  {sysapi.AuditFileList{Node: "n1", Files: own(1)}, whole},
+		"begun here":       {sysapi.AuditFileList{Node: "n1", Files: copies("n1", 100_000)}, "150100 true,"},
+		"begun elsewhere":  {sysapi.AuditFileList{Node: "n1", Files: copies("n2", 100_000)}, whole},
+		"drained":          {list: sysapi.AuditFileList{Node: "n1", Files: copies("n2", 150_100)}},
+		"trimmed":          {list: sysapi.AuditFileList{Node: "n1", Files: own(9)}},
+		"trimmed, removed": {sysapi.AuditFileList{Node: "n1", Chains: []sysapi.AuditChain{{Node: "n3", KeptSince: l.Files[1].Start}}}, "100000 false,150100 true,"},
+		"member":           {list: sysapi.AuditFileList{Node: "n1", Members: []string{"n3"}}},
+		"node down":        {list: sysapi.AuditFileList{Node: "n1", Gaps: []string{"n2"}}},
+		"retired key":      {list: sysapi.AuditFileList{Node: "n1", Lowest: 2}},
 	} {
 		got := ""
 		_, err := l.open().Return(t.Context(), AuditRound{AuditFileList: c.list, Return: func(_ context.Context, name string, _ []byte, last bool) error {
@@ -386,7 +408,7 @@ func TestAnAuditFileTrimmedAfterACancelledDrainIsNotReportedLost(t *testing.T) {
 	l.rotate("n2", 2)
 	l.save()
 	l.Files[0], l.Retired["n2"] = copied, []string{copied.Handle}
-	if only := l.save(); len(only) > 0 || len(l.stored(copied.Handle, 0)) != 100 {
+	if only := l.save(); len(only) > 0 || l.stored(copied.Handle, 0) != l.text[copied.Handle] {
 		t.Errorf("only the folder has %v, and its pieces are %v", only, l.open().files)
 	}
 }

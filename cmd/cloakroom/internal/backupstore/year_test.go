@@ -27,7 +27,7 @@ func TestTheBackupFolderStopsGrowingDuringASimulatedYear(t *testing.T) {
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("SEED"), "1"), 10, 64)
 	must(t, err)
 	synctest.Test(t, func(t *testing.T) {
-		y := &year{fakeLogs: newFakeLogs(t), random: rand.New(rand.NewPCG(seed, 0)), begun: map[string]uint64{}, until: map[string]int{}}
+		y := &year{fakeLogs: newFakeLogs(t), random: rand.New(rand.NewPCG(seed, 0)), begun: map[string]uint64{}, until: map[string]int{}, trimmed: map[string]int{}}
 		y.folder, y.series = newBackupFolder(t, y.at, nil), Series{Location: y.at, MaxAge: 30 * day}
 		y.Members, y.state.people, y.Return = []string{"n1", "n2", "n3"}, [2]uint64{500, 500}, y.takeBack
 		defer func() { t.Logf("SEED=%d ended on day %d", seed, y.day) }()
@@ -47,8 +47,8 @@ func TestTheBackupFolderStopsGrowingDuringASimulatedYear(t *testing.T) {
 				sizes[y.day/30] = y.measure()
 			}
 		}
-		t.Logf("files and bytes: %v in the sixth month, %v in the twelfth", sizes[6], sizes[12])
-		if sizes[12][0] > sizes[6][0] || sizes[12][1] > sizes[6][1]*102/100 {
+		t.Logf("files and bytes: %v in the eighth month, %v in the twelfth", sizes[8], sizes[12])
+		if sizes[12][0] > sizes[8][0] || sizes[12][1] > sizes[8][1]*102/100 {
 			t.Error("the folder grows")
 		}
 	})
@@ -57,22 +57,28 @@ func TestTheBackupFolderStopsGrowingDuringASimulatedYear(t *testing.T) {
 // year is a cluster, its folder of backups, and a model of that folder.
 type year struct {
 	*fakeLogs
-	folder *backupFolder
-	series Series
-	random *rand.Rand
-	day    int
-	state  state
-	off    string            // the node that is switched off
-	begun  map[string]uint64 // how many files each member has begun
+	folder    *backupFolder
+	series    Series
+	random    *rand.Rand
+	day       int
+	state     state
+	warnUntil int               // the last day on which the job must warn of a file that was deleted by hand
+	off       string            // the node that is switched off
+	begun     map[string]uint64 // how many files each member has begun
 
 	backups []string       // two of each day
 	spared  []int          // the indexes of those before a large change
-	until   map[string]int // the last day on which the folder keeps a file that no node has
+	until   map[string]int // the last day on which the folder keeps a file that no node has, and warns
+	trimmed map[string]int // the same for a file that audit.keep has deleted, which causes no warning
 }
 
 func (y *year) calendar() map[int]func() {
 	near := func(day int) int { return day + y.random.IntN(4) }
-	rotateKey := func() { y.Epoch++ }
+	rotateKey := func() {
+		y.Epoch++
+		must(y.T, y.open().Rewrap(y.Context(), y.round()))
+		y.Lowest = y.Epoch
+	}
 	overwrite := func() { y.state.overwrites, y.spared = y.state.overwrites+900, append(y.spared, len(y.backups)-1) }
 	return map[int]func(){
 		3:         func() { y.folder.add(state{time: y.state.time + 1, other: true, people: y.state.people}) },
@@ -84,11 +90,17 @@ func (y *year) calendar() map[int]func() {
 		near(122): func() { y.replace("n1", "n2") },
 		near(128): rotateKey,
 		near(140): y.restore,
-		near(190): func() { y.until[y.deleteOldest("n4")] = y.day + 30 },
+		near(190): y.deleteByHand,
 		near(245): overwrite,
 		near(275): rotateKey,
 		near(361): func() { y.lose("n5", "n6") }, // with the logs of all earlier machines
 	}
+}
+
+// deleteByHand deletes the oldest file of a running node. The job warns of that until audit.keep deletes a later one.
+func (y *year) deleteByHand() {
+	y.until[y.deleteOldest("n4")] = y.day + 30
+	y.warnUntil = y.day
 }
 
 // replace drains a node, which hands its logs over.
@@ -99,6 +111,7 @@ func (y *year) replace(old, name string) {
 		}
 	}
 	y.Members[slices.Index(y.Members, old)], y.begun[old], y.Retired[old] = name, 0, nil
+	y.chainOf(old).End = "lost"
 }
 
 // lose replaces a dead node. Its logs must return, except those with the name of a member whose own log is trimmed.
@@ -116,6 +129,9 @@ func (y *year) lose(old, name string) {
 func (y *year) restore() {
 	for i, f := range y.Files {
 		y.Files[i].Node, y.Files[i].Removed = "n5", cmp.Or(f.Removed, f.Node)
+	}
+	for _, node := range y.Members {
+		y.chainOf(node).End = "lost"
 	}
 	clear(y.begun)
 	clear(y.Retired)
@@ -146,15 +162,25 @@ func (y *year) writeLogs() {
 		if y.begun[node] == 0 || y.day%10 == 5 {
 			y.begun[node]++
 			y.rotate(node, y.begun[node])
+			if y.begun[node] == 1 {
+				y.Chains = append(y.Chains, sysapi.AuditChain{Node: node, End: "open", Began: time.Now(), FromStart: true})
+			}
 		}
 		if y.oldestOwn(node).First+3 == y.begun[node] {
-			y.Retired[node] = append(y.Retired[node], y.deleteOldest(node))
+			handle := y.deleteOldest(node)
+			y.Retired[node] = append(y.Retired[node], handle)
+			y.trimmed[handle] = y.day + 30
+			y.chainOf(node).KeptSince = y.oldestOwn(node).Start
 		}
 		at := slices.IndexFunc(y.Files, func(f sysapi.AuditFile) bool { return f.Node == node && f.Removed == "" && f.First == y.begun[node] })
 		f := y.Files[at]
 		y.Files = append(slices.Delete(y.Files, at, at+1), f)
 		y.grow(8000 + y.random.IntN(1000))
 	}
+}
+
+func (y *year) chainOf(node string) *sysapi.AuditChain {
+	return &y.Chains[slices.IndexFunc(y.Chains, func(c sysapi.AuditChain) bool { return c.Node == node && c.IsOpen() })]
 }
 
 func (y *year) deleteOldest(node string) string {
@@ -183,10 +209,14 @@ func (y *year) saveLogs() {
 	_, err := logs.Return(y.Context(), y.round())
 	must(y.T, err)
 	only, err := logs.Save(y.Context(), y.round())
-	if err != nil || (len(only) > 0) != (len(y.until) > 0) || slices.ContainsFunc(only, func(n string) bool { return !slices.Contains(y.Members, n) }) {
+	lost := slices.Contains(slices.Collect(maps.Values(y.until)), 1000)
+	mustWarn := lost || y.day <= y.warnUntil
+	if err != nil || (mustWarn && len(only) == 0) || (len(only) > 0 && len(y.until) == 0) || slices.ContainsFunc(only, func(n string) bool { return !slices.Contains(y.Members, n) }) {
 		y.Fatalf("only the folder has the logs of %v, %v, want the files %v", only, err, y.until)
 	}
 	maps.DeleteFunc(y.until, func(_ string, last int) bool { return last < y.day })
+	maps.DeleteFunc(y.trimmed, func(_ string, last int) bool { return last < y.day })
+	y.checkPieces()
 }
 
 func (y *year) checkMonth() {
@@ -208,12 +238,34 @@ func (y *year) checkMonth() {
 		}
 	}
 	for handle, text := range y.text {
-		if y.until[handle] > 0 || slices.ContainsFunc(y.Files, func(f sysapi.AuditFile) bool { return f.Handle == handle }) {
+		if y.keeps(handle) {
 			want[handle] = text
 		}
 	}
 	if !maps.Equal(got, want) {
 		y.Errorf("the pieces of %d files differ from the model's %d", len(got), len(want))
+	}
+}
+
+// keeps reports whether the folder must have a file of a log.
+func (y *year) keeps(handle string) bool {
+	onNode := slices.ContainsFunc(y.Files, func(f sysapi.AuditFile) bool { return f.Handle == handle })
+	return onNode || y.until[handle] > 0 || y.trimmed[handle] > 0
+}
+
+// checkPieces checks that no file leaves the folder a day early or late, and that no trimmed one returns to a node.
+func (y *year) checkPieces() {
+	saved := map[string]bool{}
+	for _, p := range y.open().Pieces(y.Context()) {
+		saved[p.File] = true
+	}
+	for handle := range y.text {
+		if saved[handle] != y.keeps(handle) {
+			y.Fatalf("the folder has the file %s: %v, want the opposite", handle, saved[handle])
+		}
+	}
+	if slices.ContainsFunc(y.Files, func(f sysapi.AuditFile) bool { return y.trimmed[f.Handle] > 0 }) {
+		y.Fatal("a trimmed file was returned")
 	}
 }
 

@@ -125,5 +125,5 @@ func isRemoved(ctx context.Context, server *client.Client, name string) bool {
 func saveAuditLog(node string) string {
 	return "To keep its audit log by hand, copy the files into audit-removed/" + node +
 		"/ beside another node's log, and its own audit-removed too. " +
-		"If its disk is lost, a backup job with --incremental-audit returns the saved log after the removal."
+		"If its disk is lost, the backup job returns the saved log after the removal."
 }

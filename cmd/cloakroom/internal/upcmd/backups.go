@@ -132,7 +132,7 @@ func (s *settings) runBackups(ctx context.Context, env *cli.Env, node *daemon.Ru
 }
 
 func (s *settings) childArgs(dialer *connect.Dialer) []string {
-	return []string{"backup", "save", s.BackupTo, "--child", "--incremental-audit", "--every", s.Every, "--max-age", s.MaxAge,
+	return []string{"backup", "save", s.BackupTo, "--child", "--every", s.Every, "--max-age", s.MaxAge,
 		"--addr", dialer.Addr, "--fingerprint", dialer.Fingerprint, "--token-file", dialer.TokenFile}
 }
 
