@@ -14,7 +14,7 @@ import (
 // defaultNodes is the usual size of a cluster, in which each node holds every shard.
 const defaultNodes = 3
 
-// three measures the backups of three nodes, one caller's deposits, and their seal.
+// three measures the backups of three nodes, one caller's deposits, their pages, and their seal.
 func (r *run) three(ctx context.Context) error {
 	t, err := r.startFilled(ctx, ours, options{nodes: defaultNodes}, r.People)
 	if err != nil {
@@ -45,6 +45,9 @@ func (r *run) three(ctx context.Context) error {
 		return err
 	}
 	r.addFigure("mean ms for one caller's deposit", 1e3/rate)
+	if err := r.pagesOnAllNodes(ctx, t.node.cluster); err != nil {
+		return err
+	}
 	began = time.Now()
 	_, err = t.node.cliAs(ctx, "operator", "seal")
 	const restarted = "the cluster was sealed by order" // only the process after the exec logs this
@@ -53,4 +56,28 @@ func (r *run) three(ctx context.Context) error {
 	}
 	r.addFigure("seconds from `seal` until every node has restarted without keys", time.Since(began).Seconds())
 	return err
+}
+
+// pagesOnAllNodes keeps every node busy with pages for ten rounds, in which each sends its audit log several times.
+func (r *run) pagesOnAllNodes(ctx context.Context, c *cluster) error {
+	g := &growingCluster{cluster: c}
+	var answers tally
+	if err := g.showEverybody(ctx, &answers); err != nil {
+		return err
+	}
+	pages := 0
+	began := time.Now()
+	for time.Since(began) < 10*r.Round {
+		next := g.randomPages()
+		if err := c.spread(ctx, next, &answers); err != nil {
+			return err
+		}
+		pages += next.count
+	}
+	took := time.Since(began)
+	if answers.lastFault != nil {
+		return answers.lastFault
+	}
+	r.addFigure("seconds for 100,000 pages on three busy nodes", took.Seconds()*1e5/float64(pages))
+	return nil
 }
