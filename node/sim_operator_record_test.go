@@ -43,7 +43,7 @@ type loggedEntry struct {
 type heldLogs struct {
 	entries []loggedEntry
 	heads   []time.Time // when they were reported
-	gaps    []time.Time // of the heads that `audit verify` misses, and of the last entries of logs without an end
+	gaps    []time.Time // of the heads that `audit verify` misses, and of the last entries of logs that are lost or have no end
 }
 
 func startRecordChecks(s *site) *recordChecks {
@@ -187,6 +187,9 @@ func (logs *heldLogs) addVerdict(expected audit.Expected, report audit.Report) {
 		if slices.Contains(report.Absent, anchor.Head) {
 			logs.gaps = append(logs.gaps, anchor.At)
 		}
+	}
+	for _, loss := range report.Lost {
+		logs.gaps = append(logs.gaps, loss.From)
 	}
 	for _, entry := range logs.entries {
 		if slices.Contains(report.Unclosed, entry.Seq) {

@@ -210,7 +210,7 @@ func (y *year) measureAuditIndex(h *testNode) (index, logs diskUsage) {
 		if kind == audit.IndexFolder {
 			index.files++
 			index.bytes += size
-		} else if kind != "other" && size >= smallestIndexed {
+		} else if kind != "other" && kind != audit.StandbyFolder && size >= smallestIndexed {
 			logs.files++
 			logs.bytes += size
 		}
@@ -237,7 +237,7 @@ func (y *year) fileSizes(h *testNode) map[string]int64 {
 	return sizes
 }
 
-var auditFileKinds = regexp.MustCompile(`audit(-index|-removed|\.log)`)
+var auditFileKinds = regexp.MustCompile(`audit(-index|-removed|-standby|\.log)`)
 
 func fileKind(path string) string { return cmp.Or(auditFileKinds.FindString(path), "other") }
 
@@ -323,6 +323,8 @@ func (y *year) checkGrowth(before, after yearSizes) {
 		"audit.log files":     logFiles - before["audit.log files"],
 		"audit.log bytes":     logFiles*64<<10 - before["audit.log bytes"],
 		"audit-index files":   2,
+		"audit-standby files": logFiles + before["audit-removed files"] - before["audit-standby files"],
+		"audit-standby bytes": logFiles*64<<10 + before["audit-removed bytes"] - before["audit-standby bytes"],
 	} {
 		if after[what]-before[what] > allowed {
 			y.t.Errorf("%s: %d in the sixth month, and %d in the twelfth; want at most %d more", what, before[what], after[what], allowed)

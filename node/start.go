@@ -132,6 +132,7 @@ func (n *Node) finish(context.Context) error {
 	n.stage.Set(Ready)
 	u.background(u.trail.ReportHeads, n.monitor.WatchIndex)
 	u.trail.StartIndexing()
+	u.trail.StartCopying()
 	if n.folder != nil {
 		u.background(n.monitor.WatchLosses, n.upgrader.Run)
 		n.background(n.monitor.WatchDisk, n.watchMembership)

@@ -47,6 +47,7 @@ func newUnsealed(n *Node) (_ *unsealed, err error) {
 		Logger:    cfg.Logger,
 		Now:       cfg.Now,
 
+		Free:          cfg.FS.Free,
 		OnlyInBackups: n.logsOnlyInBackups,
 		RequestTime:   max(cfg.Limits.Request, api.DefaultRequestTime),
 	})

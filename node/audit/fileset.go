@@ -44,6 +44,10 @@ const NoEntries = "no-entries"
 // IndexFolder names the folder beside a log that holds its [Index]. In the copy of a log, it is ignored.
 const IndexFolder = "audit-index"
 
+// StandbyFolder names the folder beside a log that holds the copy of another member's logs. It is ignored like
+// [IndexFolder].
+const StandbyFolder = "audit-standby"
+
 // ErrNotRegular says that a log goes to a pipe or a device.
 var ErrNotRegular = errors.New("it is not a regular file")
 
@@ -99,7 +103,7 @@ func (s FileSet) holds(name string) bool {
 		return false
 	}
 	if s.Live == "" {
-		return name != IndexFolder
+		return name != IndexFolder && name != StandbyFolder
 	}
 	rest, hasPrefix := strings.CutPrefix(name, s.Live)
 	rotated := len(rest) > 1 && (rest[0] == '.' || rest[0] == '-') && rest[1] >= '0' && rest[1] <= '9'

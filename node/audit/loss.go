@@ -24,7 +24,7 @@ func hasAction(line []byte, action string) bool {
 	return bytes.Contains(line[:min(len(line), 96)], []byte(`"request":"","action":"`+action+`"`))
 }
 
-// Loss is a time for which a restore has found no entries in the backups.
+// Loss is a time for which neither the backups nor a copy had the entries of a lost log.
 type Loss struct {
 	Seq  uint64    `json:"seq"` // number of the first entry that may be lost
 	From time.Time `json:"from"`
@@ -32,7 +32,7 @@ type Loss struct {
 }
 
 func (l Loss) String() string {
-	return fmt.Sprintf("any entries between %s and %s are missing, because the log was restored from a backup",
+	return fmt.Sprintf("any entries between %s and %s are missing, because the log was restored from a backup or a copy",
 		formatTime(l.From), formatTime(l.To))
 }
 

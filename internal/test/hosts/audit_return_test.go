@@ -3,6 +3,8 @@
 package hosts
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -24,6 +26,7 @@ func TestADeadNodesAuditLogIsRestoredFromBackupBeforeTheOldKeyRetires(t *testing
 	n1.Do("operator", save...)
 	n3.Do("auditor", "audit", "export", "--node", "n3") // no backup has these entries
 	n3.stop()
+	must(t, os.RemoveAll(filepath.Join(n1.Data(), "audit-standby"))) // as if n1 had no room for it
 	n1.awaitOutput("n3 is removed", "nodes", "remove", "n3", "--dead")
 	n1.Do("operator", "keys", "rotate")
 	n1.awaitOutput("the last backup needs the old key", "keys", "show")

@@ -17,7 +17,7 @@ import (
 const callFormat = 1
 
 // request is a call from one node to another. It asks for a piece of a file if Export is set, for a copy
-// of a log if Collect is, and otherwise for a search.
+// of a log if Collect or Standby is, and otherwise for a search.
 type request struct {
 	Export   *sysapi.AuditExport
 	Removed  string `json:",omitempty"` // export the kept log of this removed node
@@ -25,6 +25,8 @@ type request struct {
 	Partial  bool   `json:",omitempty"` // with Describe: without it, 0.12.0 refuses a list that has faults
 	Interim  bool   `json:",omitempty"` // with Describe: also list the file interimEnd
 	Collect  string `json:",omitempty"` // the node whose logs to copy
+	Standby  string `json:",omitempty"` // the node whose standby copy to update
+	Release  bool   `json:",omitempty"` // with Standby: delete that copy instead
 
 	Query   audit.Query
 	Anchors []audit.Anchor
@@ -51,6 +53,8 @@ func (r *request) valid() bool {
 		return false
 	}
 	switch {
+	case r.Standby != "":
+		return cloakroom.ValidName(r.Standby)
 	case r.Export != nil:
 		return true
 	case r.Collect != "":
@@ -217,7 +221,10 @@ func (t *Trail) handle(ctx context.Context, req *request) (*response, error) {
 // run carries out a request. The work has its own goroutine, because a read from a hung disk cannot be interrupted.
 func (t *Trail) run(ctx context.Context, req *request) (*response, error) {
 	slots := t.searches
-	if req.unlimited() {
+	switch {
+	case req.Standby != "":
+		slots = t.copying
+	case req.unlimited():
 		slots = t.longSearches
 	}
 	work, cancel := context.WithTimeout(t.ctx, req.Within)
@@ -232,6 +239,11 @@ func (t *Trail) run(ctx context.Context, req *request) (*response, error) {
 	done := make(chan *response, 1)
 	go func() { // ends when the context work does; Close waits for it
 		defer func() { <-slots }()
+		if req.Standby != "" {
+			done <- t.holdStandby(work, req)
+			return
+		}
+		t.settleStandby(work)
 		switch {
 		case req.Export != nil:
 			done <- t.piece(work, req)

@@ -119,12 +119,17 @@ func (t *Trail) noteTime(ctx context.Context) {
 		return
 	}
 	now := t.cfg.Now()
-	until := now.Add(t.cluster.ViewLease() + t.cfg.RequestTime)
+	until := t.servesUntil(now)
 	note := &directory.NoteAuditTime{Epoch: view.Epoch, At: now.UnixMilli(), Until: until.UnixMilli()}
 	ctx, cancel := context.WithTimeout(ctx, headTimeout)
 	defer cancel()
 	// After a failure, every node tries again, and a later time is safe.
 	_ = t.cluster.Order(ctx, &directory.Command{NoteAuditTime: note})
+}
+
+// servesUntil returns the time by which a node has stopped serving, given the time of its removal.
+func (t *Trail) servesUntil(removed time.Time) time.Time {
+	return removed.Add(t.cluster.ViewLease() + t.cfg.RequestTime)
 }
 
 // noteSaved tells the directory the last entry of a log that came from signed backups.

@@ -13,11 +13,19 @@ func (t *Trail) Finish() {
 	view := t.cluster.Directory()
 	if self, _ := view.Node(t.cfg.Node); !self.Emptying() || view.Holds(self.Name) > 0 {
 		t.ReportLastHead()
+		t.sendLast()
 		return
 	}
 	t.End()
 	t.ReportLastHead()
-	t.logFailedHandOver(t.HandOver(t.ctx, t.cfg.Node, lastCopyTimeout))
+	t.concludeHandOver(t.ctx, t.HandOver(t.ctx, t.cfg.Node, lastCopyTimeout))
+}
+
+// sendLast gives the standby copy the entries up to the last head, in case the node never starts again.
+func (t *Trail) sendLast() {
+	ctx, cancel := context.WithTimeout(t.ctx, headTimeout)
+	defer cancel()
+	_ = t.send(ctx) // the other nodes may be stopping too, and this disk still has the entries
 }
 
 // End writes the counted reads, and ends the log. See [audit.Log.End].
@@ -35,7 +43,7 @@ func (t *Trail) HandOverEnded(ctx context.Context) (done bool) {
 		result := t.HandOver(ctx, t.cfg.Node, lastCopyTimeout)
 		advanced := t.lastExport.Load() != before
 		if result.State != sysapi.HandOverCopying || !advanced || ctx.Err() != nil {
-			t.logFailedHandOver(result)
+			t.concludeHandOver(ctx, result)
 			return result.State == sysapi.HandOverDone || !t.hasFile()
 		}
 	}
@@ -47,8 +55,12 @@ type exportPosition struct {
 	offset        int64
 }
 
-func (t *Trail) logFailedHandOver(result sysapi.AuditHandOver) {
-	if result.State == sysapi.HandOverCopying || result.State == sysapi.HandOverFailed {
+// concludeHandOver acts on the result of handing over a log that has ended.
+func (t *Trail) concludeHandOver(ctx context.Context, result sysapi.AuditHandOver) {
+	switch result.State {
+	case sysapi.HandOverDone:
+		t.releaseStandby(ctx)
+	case sysapi.HandOverCopying, sysapi.HandOverFailed:
 		t.cfg.Logger.Error(
 			"the end of this node's audit log was not handed over: save the log before you wipe the disk",
 			"reason", cmp.Or(result.Reason, "timeout"))

@@ -1,6 +1,7 @@
 package audittrail
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -199,14 +200,19 @@ func (c logCopy) run(ctx context.Context) (kept []string, err error) {
 		return nil, err
 	}
 	err = c.copyFiles(ctx, list.Piece.Files, dir)
-	// The folders are synced after a failure too, because some files may be complete.
-	for _, folder := range []string{dir, filepath.Dir(dir), filepath.Dir(c.cfg.File)} {
-		syncErr := disk.OS().SyncDir(folder)
-		if err == nil {
-			err = syncErr
-		}
+	syncErr := c.syncFolders(dir) // after a failure too, because some files may be complete
+	if err == nil {
+		err = syncErr
 	}
 	return list.Removed, err
+}
+
+// syncFolders syncs dir, and the folders above it up to that of the log.
+func (t *Trail) syncFolders(dir string) error {
+	if err := disk.OS().SyncDir(dir); err != nil || dir == filepath.Dir(t.cfg.File) {
+		return err
+	}
+	return t.syncFolders(filepath.Dir(dir))
 }
 
 // copyFiles copies the files with those handles into dir, oldest first, and skips those whose copy is complete.
@@ -239,7 +245,7 @@ func (c logCopy) copyFile(ctx context.Context, handle, path string) error {
 	if exists(path) {
 		return c.appendRest(ctx, handle, path)
 	}
-	partial := RemovedDir(c.cfg.File, "."+filepath.Base(path))
+	partial := partialPath(path)
 	if err := c.appendRest(ctx, handle, partial); err != nil {
 		return err
 	}
@@ -252,12 +258,20 @@ func (c logCopy) copyFile(ctx context.Context, handle, path string) error {
 	return nil
 }
 
+// partialPath returns the temporary name of a copy, which is outside the folder of its log.
+func partialPath(path string) string {
+	return filepath.Join(filepath.Dir(filepath.Dir(path)), "."+filepath.Base(path))
+}
+
+// overlap is how many bytes of a copy are fetched again. They include a hash, which covers all earlier entries.
+const overlap = 4096
+
 // leastFree is the free disk space below which copying stops. A node with less than 256 MiB stops leading.
 const leastFree = 300 << 20
 
 // appendRest fetches the bytes that the copy at path lacks, and appends them piece by piece.
 func (c logCopy) appendRest(ctx context.Context, handle, path string) (err error) {
-	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
+	out, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
@@ -268,24 +282,39 @@ func (c logCopy) appendRest(ctx context.Context, handle, path string) (err error
 		}
 	}()
 	for more := true; more; {
-		offset, err := out.Seek(0, io.SeekEnd)
-		if err != nil {
+		if more, err = c.appendPiece(ctx, handle, out); err != nil {
 			return err
 		}
-		a, err := c.export(ctx, sysapi.AuditExport{File: handle, Offset: offset})
-		if err != nil {
-			return err
-		}
-		if free, err := disk.OS().Free(path); err == nil && free < leastFree && len(a.Piece.Data) > 0 {
-			return fmt.Errorf("%s has less than %d MiB of free disk space", c.cfg.Node, leastFree>>20)
-		}
-		// Each piece is synced, because one large fsync at the end would stall the node's own log.
-		if _, err := writeAndSync(out, a.Piece.Data); err != nil {
-			return err
-		}
-		more = a.Piece.More
 	}
 	return nil
+}
+
+// appendPiece appends the next piece of a file to its copy, and reports whether more is to come. If the file no longer
+// has the last bytes of the copy, as after a power cut, the copy starts again.
+func (c logCopy) appendPiece(ctx context.Context, handle string, out *os.File) (more bool, err error) {
+	size, err := out.Seek(0, io.SeekEnd)
+	if err != nil {
+		return false, err
+	}
+	offset := max(0, size-overlap)
+	had := make([]byte, size-offset)
+	if _, err := out.ReadAt(had, offset); err != nil {
+		return false, err
+	}
+	a, err := c.export(ctx, sysapi.AuditExport{File: handle, Offset: offset})
+	if err != nil {
+		return false, err
+	}
+	rest, same := bytes.CutPrefix(a.Piece.Data, had)
+	if !same {
+		return true, out.Truncate(0)
+	}
+	if len(rest) > 0 && !c.hasFree(leastFree) {
+		return false, fmt.Errorf("%s has less than %d MiB of free disk space", c.cfg.Node, leastFree>>20)
+	}
+	// Each piece is synced, because one large fsync at the end would stall the node's own log.
+	_, err = writeAndSync(out, rest)
+	return a.Piece.More, err
 }
 
 // writeAndSync syncs after a failed write too, because the next attempt continues after the bytes that were written.

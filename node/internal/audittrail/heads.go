@@ -43,8 +43,11 @@ func (t *Trail) ReportHeads(ctx context.Context) {
 		if t.cfg.Log.Ended() {
 			continue // the log was handed over, and that copy would lack any entry reported now
 		}
+		// The copy comes between the head and its report, so that a lost disk takes no reported entry with it.
+		head, _ := t.cfg.Log.Head()
+		t.awaitSent(ctx)
 		var err error
-		if stored, err = t.reportHead(ctx, stored); err == nil {
+		if stored, err = t.reportHead(ctx, head, stored); err == nil {
 			failed = 0
 			continue
 		}
@@ -59,8 +62,9 @@ func (t *Trail) ReportHeads(ctx context.Context) {
 
 // reportHead reports the state of the audit log unless it equals stored, and returns the report that
 // the directory now has. A failed report is not repeated, because the next supersedes it.
-func (t *Trail) reportHead(ctx context.Context, stored directory.PutAuditHead) (directory.PutAuditHead, error) {
-	head, _ := t.cfg.Log.Head()
+func (t *Trail) reportHead(
+	ctx context.Context, head audit.Head, stored directory.PutAuditHead,
+) (directory.PutAuditHead, error) {
 	report := directory.PutAuditHead{Head: directory.AuditHead{Seq: head.Seq, Hash: head.Hash}}
 	oldest, kept := t.cfg.Log.Start()
 	report.Oldest = t.entryOf(oldest)
@@ -103,7 +107,8 @@ func (t *Trail) ReportLastHead() {
 	if !wait.Until(ctx, headTimeout, allOnDisk) {
 		return
 	}
-	if _, err := t.reportHead(ctx, directory.PutAuditHead{}); err != nil {
+	head, _ := t.cfg.Log.Head()
+	if _, err := t.reportHead(ctx, head, directory.PutAuditHead{}); err != nil {
 		t.cfg.Logger.Warn(
 			"cannot report the last audit entry to the cluster: 'audit verify' cannot prove recent entries yet",
 			"error", err)

@@ -24,10 +24,8 @@ const interimEnd = "audit.log.interim-end"
 // StoreReturned adds bytes from the backups to this node's copy of a lost log, and ends the copy with a gap. The caller
 // has checked the signature over node, id, from and data. Only those decide where bytes go, so a replay stores nothing.
 func (t *Trail) StoreReturned(ctx context.Context, node, id string, from int64, data []byte, last bool) error {
-	free, err := disk.OS().Free(filepath.Dir(t.cfg.File))
-	nearlyFull := err == nil && free < indexLeavesFree
 	switch {
-	case !t.hasFile() || t.cluster.DiskFault() != nil || nearlyFull:
+	case !t.hasFile() || t.cluster.DiskFault() != nil || !t.hasFree(indexLeavesFree):
 		return cloakroom.Because(cloakroom.ErrState,
 			fmt.Sprintf("%s needs an audit file on a working disk with %d MiB free", t.cfg.Node, indexLeavesFree>>20))
 	case t.originOf(ctx, node, id) != audit.OriginLost:
@@ -51,8 +49,8 @@ func (t *Trail) StoreReturned(ctx context.Context, node, id string, from int64, 
 	return t.noteSaved(ctx, node, audit.LastIn(data)) // not from the files, which no signature covers
 }
 
-// endCopy rewrites the last line of a log that is coming back from the backups. That line says that later entries may
-// be missing. id names the file that has grown, and final says that no more will come.
+// endCopy rewrites the last line of the copy of a lost log. That line says that later entries may be missing.
+// id names the file that has grown, and final says that no more will come.
 func (t *Trail) endCopy(files audit.FileSet, node, id string, final bool) error {
 	path := filepath.Join(files.Dir, interimEnd)
 	finalPath := filepath.Join(files.Dir, audit.CopyName(id)+".end")
@@ -62,7 +60,7 @@ func (t *Trail) endCopy(files audit.FileSet, node, id string, final bool) error 
 	if final {
 		path = finalPath
 	}
-	until := t.cfg.Now()
+	until := t.servesUntil(t.cfg.Now())
 	last := files.Last()
 	if t.endsBeforeSaved(node, last) {
 		return nil

@@ -64,11 +64,15 @@ func (t *Trail) search(ctx context.Context, req *request) *response {
 		return s
 	}
 	logs := []logResult{t.searchOwn(ctx, of(t.cfg.Node))}
-	for _, node := range t.removedLogs() {
+	searchCopy := func(node string, files audit.FileSet) {
 		s := of(node)
-		s.Files(ctx, audit.FileSet{Dir: RemovedDir(t.cfg.File, node)})
+		s.Files(ctx, files)
 		logs = append(logs, resultOf(node, s))
 	}
+	for _, node := range t.removedLogs() {
+		searchCopy(node, audit.FileSet{Dir: RemovedDir(t.cfg.File, node)})
+	}
+	t.visitStandbyOfDownNode(searchCopy)
 	changes.flush()
 	a := found.response()
 	a.Logs = logs
@@ -78,6 +82,20 @@ func (t *Trail) search(ctx context.Context, req *request) *response {
 	a.Addresses = req.Addresses
 	a.Unchanged = req.Query.Refused && !writes.exists()
 	return a
+}
+
+// visitStandbyOfDownNode passes on each log in the standby copy, unless its origin can answer by itself.
+func (t *Trail) visitStandbyOfDownNode(visit func(node string, files audit.FileSet)) {
+	s, held := t.heldStandby()
+	if !held || t.cluster.Alive(s.origin) {
+		return
+	}
+	if own := s.log(ownLog); exists(own.Dir) {
+		visit(s.origin, own)
+	}
+	for _, node := range nodeFolders(s.dir()) {
+		visit(node, s.log(node))
+	}
 }
 
 // searchOwn runs s on this node's own log. It also looks for the last entry that the node has written, to notice files
@@ -105,12 +123,17 @@ func (t *Trail) searchOwn(ctx context.Context, s *audit.Search) logResult {
 }
 
 // removedLogs returns the removed nodes whose logs this node keeps.
-func (t *Trail) removedLogs() (nodes []string) {
+func (t *Trail) removedLogs() []string {
 	if t.cfg.File == "" {
 		return nil
 	}
+	return nodeFolders(RemovedDir(t.cfg.File, ""))
+}
+
+// nodeFolders returns those names in dir that a node can have.
+func nodeFolders(dir string) (nodes []string) {
 	// On an error, the requesting node reports the unread logs as gaps.
-	folders, _ := os.ReadDir(RemovedDir(t.cfg.File, ""))
+	folders, _ := os.ReadDir(dir)
 	for _, folder := range folders {
 		if cloakroom.ValidName(folder.Name()) {
 			nodes = append(nodes, folder.Name())

@@ -3,9 +3,9 @@
 // person) is read.
 //
 // A node calls [New] once it has its keys. It then runs [Trail.WriteCounts], [Trail.RaiseAlarms] and
-// [Trail.ReportHeads] in the background, and calls [Trail.StartIndexing]. Requests call [Trail.Record] or
-// [Trail.Write] before they answer. [Trail.Readers] and [Trail.List] query all nodes, and each node
-// answers in [Trail.Serve].
+// [Trail.ReportHeads] in the background, and calls [Trail.StartIndexing] and [Trail.StartCopying]. Requests call
+// [Trail.Record] or [Trail.Write] before they answer. [Trail.Readers] and [Trail.List] query all nodes, and each
+// node answers in [Trail.Serve].
 //
 // The package sees pseudonyms, but never a value. A [Trail] is safe for concurrent use.
 package audittrail
@@ -39,6 +39,9 @@ type Config struct {
 	Logger *slog.Logger
 	Now    func() time.Time
 	Reads  *wait.Reads // indexing and long searches yield to them; may be nil
+
+	// Free returns the free bytes of the disk that has a folder.
+	Free func(dir string) (uint64, error)
 
 	// OnlyInBackups returns the nodes with audit entries that only the backups have, as far as this node knows.
 	OnlyInBackups func() []string
@@ -79,6 +82,10 @@ type Trail struct {
 	indexing   chan struct{} // holds an element while the index is kept up to date
 	lastExport atomic.Value  // the exportPosition of the last piece, which shows whether a copy advances
 
+	copying chan struct{}      // holds an element while the standby copy changes; taken before collecting
+	sending chan struct{}      // holds an element while this node's own standby copy is kept up to date
+	sendNow chan chan struct{} // starts a step of that copy; the element is closed at its end
+
 	cluster *cluster.Cluster
 	records *record.Codec
 	keys    audit.Keys
@@ -100,6 +107,9 @@ func New(ctx context.Context, cfg Config) (*Trail, error) {
 		searches:   make(chan struct{}, maxSearches),
 		collecting: make(chan struct{}, 1),
 		indexing:   make(chan struct{}, 1),
+		copying:    make(chan struct{}, 1),
+		sending:    make(chan struct{}, 1),
+		sendNow:    make(chan chan struct{}),
 		watch:      watch{matches: map[reader]canarySet{}, blocked: map[string]uint64{}, found: map[alarm]bool{}},
 
 		longSearches: make(chan struct{}, maxLongSearches),
@@ -177,8 +187,8 @@ func (t *Trail) Fit(maxBytes int) { t.reads.Fit(maxBytes) }
 // WriteCounts writes the counted reads once a minute, until ctx ends.
 func (t *Trail) WriteCounts(ctx context.Context) { wait.Every(ctx, time.Minute, t.reads.Flush) }
 
-// Close writes the remaining counts and waits for searches and indexing. Call it after the context of New has
-// ended. An error means that one of them hangs on its disk and still uses key memory.
+// Close writes the remaining counts and waits for searches, indexing and copies. Call it after the context of
+// New has ended. An error means that one of them hangs on its disk and still uses key memory.
 func (t *Trail) Close() error {
 	if t.closed.Swap(true) {
 		return nil
@@ -188,11 +198,13 @@ func (t *Trail) Close() error {
 	t.listJobs.wait()
 	t.searchJobs.wait()
 	limit := time.After(searchTimeout)
-	for range cap(t.searches) + cap(t.longSearches) + cap(t.indexing) {
+	for range cap(t.searches) + cap(t.longSearches) + cap(t.indexing) + cap(t.copying) + cap(t.sending) {
 		select {
 		case t.searches <- struct{}{}:
 		case t.longSearches <- struct{}{}:
 		case t.indexing <- struct{}{}:
+		case t.copying <- struct{}{}:
+		case t.sending <- struct{}{}:
 		case <-limit:
 			return fmt.Errorf("end audit query: %w", cloakroom.ErrAuditUnavailable)
 		}
