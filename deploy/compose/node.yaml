@@ -22,7 +22,8 @@ operator:
 memory:
   lock: auto
 
-# The node deletes the oldest file beyond these 5 GiB. Export what you must keep longer.
+# The node deletes the oldest file beyond these 2.5 GiB. Export what you must keep longer.
+# The copy of another node's log takes as much again.
 audit:
   max_size: 256MiB
-  keep: 20
+  keep: 10

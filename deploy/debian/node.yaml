@@ -24,7 +24,8 @@ operator:
   listen: 0.0.0.0:8201
 
 # The node rotates its audit log by itself, and deletes the oldest file beyond these
-# 20 GiB. That is a week at 100 requests a second. Export what you must keep longer.
+# 10 GiB. That is a week at 50 requests a second. Export what you must keep longer.
+# The copy of another node's log takes as much again.
 audit:
   max_size: 256MiB
-  keep: 80
+  keep: 40

@@ -82,10 +82,11 @@ config:
   #   handover_window: 1h
   memory:
     lock: auto
-  # The node deletes the oldest file beyond these 10 GiB. Export what you must keep longer.
+  # The node deletes the oldest file beyond these 5 GiB. Export what you must keep longer.
+  # The copy of another node's log takes as much again.
   audit:
     max_size: 256MiB
-    keep: 40
+    keep: 20
   log:
     format: json
 

@@ -32,7 +32,7 @@ data:
       listen: 0.0.0.0:8201
 
     audit:
-      keep: 40
+      keep: 20
       max_size: 256MiB
 
     log:

@@ -22,7 +22,8 @@ import (
 
 const auditFileMiB = 64
 
-// limitAuditLog gives the audit log a quarter of the free disk, unless the operator has set its size or moved it.
+// limitAuditLog gives the audit log an eighth of the free disk, unless the operator has set its size or moved it. In a
+// cluster, the copy of another node's log takes as much again.
 func limitAuditLog(env *cli.Env, f *upFolder) error {
 	file, text, err := f.readConfig()
 	if err != nil || file.Audit.MaxSize > 0 || !strings.HasPrefix(file.Audit.File, file.Node.Data+"/") {
@@ -32,7 +33,7 @@ func limitAuditLog(env *cli.Env, f *upFolder) error {
 	if err != nil {
 		return err
 	}
-	keep := min(max(free>>20/4/auditFileMiB, 4), 4096)
+	keep := min(max(free>>20/8/auditFileMiB, 4), 4096)
 	if text, err = editConfig(text, map[string]string{"audit.max_size": fmt.Sprint(auditFileMiB, "MiB"), "audit.keep": strconv.FormatUint(keep, 10)}); err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ before they print "ready".
 --safe is on for a new node. An existing or restored one keeps what it had, unless you
 name the flag. An erasure by app.token then takes effect only after seven days, and
 app.token has budgets for erasures and changes. The node also deletes the oldest files
-of its audit log once the log takes a quarter of the free disk space.
+of its audit log once the log takes an eighth of the free disk space.
 
 --memory-only founds a node that writes no person to its folder, as recovery.mode: none.
 Each start then loads the people from the newest backup in --backup-to, and starts empty
