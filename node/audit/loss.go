@@ -32,7 +32,8 @@ type Loss struct {
 }
 
 func (l Loss) String() string {
-	return fmt.Sprintf("any entries between %s and %s are missing, because the log was restored from a backup or a copy",
+	return fmt.Sprintf(
+		"any entries between %s and %s are missing, because the log was restored from a backup or a copy",
 		formatTime(l.From), formatTime(l.To))
 }
 

@@ -37,7 +37,8 @@ func (t *Trail) dueForStandby(ctx context.Context) func() error {
 		return nil
 	case s.origin == t.cfg.Node || !slices.Contains(t.Nodes(), s.origin):
 		return func() error { return s.promote(ctx, !s.wasDrained()) }
-	case t.cfg.Log.Ended() && !t.cluster.Alive(s.origin): // this node leaves, and must pass on what may be the only copy
+	case t.cfg.Log.Ended() && !t.cluster.Alive(s.origin):
+		// This node leaves, and must pass on what may be the only copy.
 		return func() error { return s.promote(ctx, false) }
 	case !t.hasFree(standbyLeavesFree):
 		return s.delete
