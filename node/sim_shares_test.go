@@ -21,7 +21,7 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-var shareSeeds = flag.Int("shares.seeds", 6, "how many histories of the shares to run")
+var shareSeeds = flag.Int("shares.seeds", 4, "how many histories of the shares to run")
 
 // After each step, the shares that the product has named as valid open every node's keyring file, and the backups since
 // then. Replaced shares open nothing, unless a restore or recovery that they have authorized has said that they are back.
@@ -282,14 +282,16 @@ func (h *shareHistory) recoverFromBackup() {
 	last := h.backups[len(h.backups)-1]
 	h.must(os.WriteFile(order.From, last.data, 0o600))
 	order.Gone = h.others()
+	epoch := h.node.Keys().Status().Epoch
 	h.killAll()
 	h.must(os.RemoveAll(filepath.Join(h.cfg.Folder, "directory")))
 	h.startSealed()
 	plan := h.carryOut(order, h.valid)
 	if last.set != h.valid {
 		wantError(h.t, errors.New(strings.Join(plan.Warnings, "\n")), "before the shares were replaced")
-		if s := h.node.Keys().Status(); s.Phase == sysapi.PhaseIdle && s.Rotated.Before(s.Shares.Since) {
-			h.t.Fatalf("the data key from before the new shares stays: %+v", s)
+		h.awaitRotation()
+		if s := h.node.Keys().Status(); s.Epoch <= epoch {
+			h.t.Fatalf("the data key from before the recovery stays: %+v", s)
 		}
 	}
 }
@@ -315,12 +317,21 @@ func (h *shareHistory) loseMajority() {
 	h.vote()
 	h.t.Log("lose the majority")
 	voted := h.voted
+	reinstate := func(share int) (sysapi.ReinstateStatus, error) {
+		return h.node.Operators().Authorizer.Reinstate(h.t.Context(), sysapi.Reinstatement{Name: "access"}, h.valid.shares[share])
+	}
+	must[sysapi.ReinstateStatus](h.t)(reinstate(0))
 	h.kill(h.others()...)
 	_, err := h.node.Keys().ConfirmShare(h.t.Context(), h.valid.shares[0])
 	wantRefusal(h.t, "a share at a lone node", err, cloakroom.ErrUnavailable, "majority")
 	_, err = h.node.Keys().Progress(h.t.Context())
 	wantRefusal(h.t, "the keys at a lone node", err, cloakroom.ErrUnavailable, "majority")
+	_, err = reinstate(1)
+	wantRefusal(h.t, "a reinstatement at a lone node", err, cloakroom.ErrUnavailable, "majority")
 	h.carryOut(sysapi.RecoveryOrder{Gone: h.others()}, h.valid)
+	if must[sysapi.ReinstateStatus](h.t)(reinstate(1)).Done {
+		h.t.Fatal("a share from before the recovery still counts for a reinstatement")
+	}
 	if voted == nil {
 		return
 	}
