@@ -30,7 +30,11 @@ func TestSharesStayValidThroughSeededHistories(t *testing.T) {
 		t.Skip("long: whole histories of a cluster")
 	}
 	t.Parallel()
+	seeds := map[uint64]bool{19: true} // it takes a backup right after a recovery, while a rotation waits for one
 	for seed := range uint64(*shareSeeds) {
+		seeds[seed] = true
+	}
+	for seed := range seeds {
 		runBubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			h := newShareHistory(t, seed)
 			steps := []func(){

@@ -90,6 +90,15 @@ func (k *Keys) restart(epoch uint64) {
 	}
 }
 
+// repeatRewrap takes a rotation back from Forget, because recovered shards may accept old records again. A backup
+// from before they refuse those would end the wait for one, and then need the retired key.
+func (k *Keys) repeatRewrap(epoch uint64) {
+	if k.Phase == Forget {
+		k.Phase = Rewrap
+		k.Step = epoch
+	}
+}
+
 // replicasChanged reports whether the replicas of any group have changed since the view of that epoch.
 func (v *View) replicasChanged(epoch uint64) bool {
 	return v.Directory.Changed > epoch || slices.ContainsFunc(v.Shards, func(s ShardInfo) bool { return s.Changed > epoch })

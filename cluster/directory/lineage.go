@@ -54,6 +54,7 @@ func (m *Machine) RecoverAlone(s *Survivor) error {
 	if err != nil {
 		return err
 	}
+	next.Keys.repeatRewrap(next.Epoch)
 	m.spending.exhaust(next)
 	m.loseChains(s.Node.Name, 0)
 	m.publish(next)
