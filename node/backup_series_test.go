@@ -111,7 +111,13 @@ func TestAdviceOnAnAuditLogNearItsLimit(t *testing.T) {
 			_, err := os.Stat(file + ".000000003")
 			return err == nil
 		})
-		follow(t, l.node, "archive its oldest files", func() { l.must(os.Rename(file+".000000001", filepath.Join(t.TempDir(), "archived"))) })
+		follow(t, l.node, "give it more room, or copy its oldest files elsewhere and let audit.keep delete them", func() {
+			await(t, "the first file is trimmed", func() bool {
+				l.deposit(withName("Ada"))
+				_, err := os.Stat(file + ".000000001")
+				return errors.Is(err, os.ErrNotExist)
+			})
+		})
 		var status sysapi.BackupStatus
 		text, err := l.node.Operators().FullStatus(t.Context())
 		l.must(errors.Join(err, json.Unmarshal(text, &status)))

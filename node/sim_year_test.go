@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -293,6 +294,8 @@ func (y *year) checkHealth() {
 				continue
 			case f.Code == "node-down" && f.Node == y.off:
 				continue
+			case f.Code == "audit-limit" && strings.Contains(f.Text, "will then delete the oldest"): // the shop lets it
+				continue
 			case round == 3:
 				y.t.Fatalf("the advice has not helped: %+v", f)
 			case f.Code == "node-waits" && f.Node == "n3":
@@ -307,9 +310,6 @@ func (y *year) checkHealth() {
 			case f.Code == "unclaimed" && c.Expiring.Counted.Equal(claimedAfter): // the node pauses between two counts
 			case f.Code == "rotation-stuck": // it takes some seconds, which are days here
 				y.awaitEpoch(1 + y.rotations)
-			case f.Code == "audit-limit":
-				files := must[[]string](y.t)(filepath.Glob(y.configs[f.Node].AuditFile + ".[0-9]*"))
-				y.must(os.Remove(files[0]))
 			case f.Code == "loss" && restoring:
 				must[[]client.Loss](y.t)(y.operator().AcceptLoss(ctx))
 			case f.Code == "unwiped" && restoring:

@@ -243,7 +243,7 @@ var table = [count]row{
 		"Make room on the disk of that log, or repair the disk."},
 	AuditLimit: {"audit-limit", warning, auditLog,
 		"An audit log will soon fill its disk or that of the backups, or reach `audit.keep`, at which the node deletes its oldest files.",
-		"[Archive the oldest files, or give the log more room](../govern/audit-disk.md#keep-the-log-small)."},
+		"[Give the log more room, or copy its oldest files and let `audit.keep` delete them](../govern/audit-disk.md#keep-the-log-small)."},
 
 	Budget: {"budget", warning, callers,
 		"A principal, or one of its actors, has used up a [budget](../govern/budgets.md), and can read no further people.",

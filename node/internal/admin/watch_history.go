@@ -54,7 +54,8 @@ func (m *Monitor) checkHistory(ctx context.Context, free uint64) {
 	var w *cluster.Warning
 	if text := m.cfg.Audit.NearLimit(free, maxAge); text != "" {
 		w = &cluster.Warning{Kind: healthcode.AuditLimit.String(), Text: "the audit log of " + m.cfg.Name + " " + text,
-			Action: "archive its oldest files, or give it more room: see \"Keep the log small\" in docs/govern/audit-disk.md"}
+			Action: "give it more room, or copy its oldest files elsewhere and let audit.keep delete them: " +
+				"see \"Keep the log small\" in docs/govern/audit-disk.md"}
 	}
 	m.history.audit.Store(w)
 }
