@@ -140,9 +140,12 @@ func TestARestoreWorksRightAfterTheShareWasReplaced(t *testing.T) {
 	u.Shell("rm -r 'my shop'")
 	p = u.Start(append(flags, "earlier")...)
 	u.Refused(p, cli.ExitUsage, u.Shell("ls keys/share.old-*"))
-	p = u.runPrinted(p)
+	u.Shell("cp keys/share newer; " + regexp.MustCompile(`mv .* && mv .*`).FindString(p.Log.String()))
+	p = u.Start(append(flags, "earlier")...)
 	u.Ready(p)
 	u.resolves(ada, "")
+	// The newer share is kept, and the manual's command replaces the one in force.
+	u.Shell("cmp newer keys/share.old-* && cloakroom keys rekey --replace --share-file keys/share" + asOperator)
 	p.End(syscall.SIGTERM)
 }
 

@@ -103,11 +103,19 @@ func readFingerprint(share string) (string, error) {
 
 // isShareOf reports whether the file at path has one of the shares with that fingerprint.
 func isShareOf(path, shares string) bool {
+	return shares != "" && sharesOf(path) == shares
+}
+
+// sharesOf returns the fingerprint of the set that the share in a file belongs to, or "".
+func sharesOf(path string) string {
 	if !isFilePath(path) {
-		return false
+		return ""
 	}
 	text, _ := os.ReadFile(path) // no text is no share
 	defer clear(text)
 	found, err := recovery.FingerprintOf(text)
-	return err == nil && found == shares
+	if err != nil {
+		return ""
+	}
+	return found
 }
