@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -222,6 +223,16 @@ func TestASealedDepositIsRepeatedWithoutASecondPerson(t *testing.T) {
 
 func TestASealedValueThatFailsToOpenLeavesOtherValuesReadable(t *testing.T) {
 	n, ctx := startProtected(t), t.Context()
+	// Only an older release stores a malformed value, so the proxy puts those in the place of well-formed ones.
+	var malformed []string
+	addr := n.proxy(func(w http.ResponseWriter, r *http.Request, _ string, forward http.Handler) {
+		answer := httptest.NewRecorder()
+		forward.ServeHTTP(answer, r)
+		maps.Copy(w.Header(), answer.Header())
+		w.Header().Del("Content-Length")
+		w.WriteHeader(answer.Code)
+		strings.NewReplacer(malformed...).WriteString(w, answer.Body.String())
+	})
 	c := n.client(nil)
 	good := got(c.Deposit(ctx, patient("flu"))).ID
 	seal := func(key *sealed.PrivateKey, label string, id cloakroom.Pseudonym) string {
@@ -235,12 +246,18 @@ func TestASealedValueThatFailsToOpenLeavesOtherValuesReadable(t *testing.T) {
 			seal(n.key, "diagnosis", id)[:120], strings.Repeat("B", 168), seal(got(sealed.GenerateKey()), "diagnosis", id),
 			seal(n.key, "diagnosis", good), seal(n.key, "notes", id),
 		}[i]
+		if !sealed.Valid(text) {
+			stored := seal(n.key, "diagnosis", id)
+			malformed = append(malformed, stored, text)
+			text = stored
+		}
 		got(n.raw.Patch(ctx, id, "", client.Fields{"diagnosis": client.Text(text)}))
 		ids, list = append(ids, id), list+id.String()+"\n"
 	}
 	n.write("list", list)
+	c = n.client(func(cfg *client.Config) { cfg.Addr = addr })
 	page := got(c.Resolve(ctx, ids, client.Query{Fields: byDiagnosis.Fields, Level: cloakroom.Linearizable}))
-	stdout, stderr := n.run(n.url, 1, "export @list --format ndjson --private-key diagnosis=@reader.key")
+	stdout, stderr := n.run(addr, 1, "export @list --format ndjson --private-key diagnosis=@reader.key")
 	for i, id := range ids {
 		v := page.Subjects[id]["diagnosis"]
 		if !errors.Is(v.Err(), causes[i]) || v.IsText() != (i == 0) || page.Subjects[id]["display_name"].Text() == "" {

@@ -9,7 +9,7 @@ import { Aes256Gcm, CipherSuite, DhkemX25519HkdfSha256, HkdfSha256 } from "@hpke
 import { CloakroomError, label } from "cloakroom-client";
 import { Sealer } from "cloakroom-client/sealed";
 import { startNode } from "cloakroom-client/testing";
-import { connect, fake, hangUp, ID, keyPair, stored, until } from "./fakes.js";
+import { connect, fake, hangUp, ID, json, keyPair, stored, until } from "./fakes.js";
 
 const [doctor, nurse, stranger] = [keyPair(), keyPair(), keyPair()];
 const field = { readers: [doctor.publicKey, nurse.publicKey] };
@@ -60,8 +60,6 @@ test("a bad value gets an error of its own, and hides nothing else", async (t) =
   const good = (await app.deposit({ diagnosis: "asthma" })).id;
   const strangers = new Sealer({ fields: { diagnosis: { readers: [stranger.publicKey] } } });
   const cases = [
-    [/truncated/, async (id) => (await sealed.seal("diagnosis", "asthma", id)).slice(0, 200)],
-    [/unknown format/, async (id) => `B${(await sealed.seal("diagnosis", "asthma", id)).slice(1)}`],
     [/other readers/, (id) => strangers.seal("diagnosis", "asthma", id)],
     [/another person/, () => sealed.seal("diagnosis", "asthma", good)],
     [/another person, field.*label/, (id) => sealed.seal("notes", "asthma", id)],
@@ -82,10 +80,25 @@ test("a bad value gets an error of its own, and hides nothing else", async (t) =
     assert.deepEqual(others, { display_name: "Ada", notes: "fine" });
   }
   assert.deepEqual([...(await app.names([ids[0], good], options)).values()], [label(ids[0]), "asthma"]);
-  closed(errors[0], /truncated/);
+  closed(errors[0], /other readers/);
   closed((await client(t, { sealed: sealer() }).get(good)).fields.diagnosis, /no private key/);
   await assert.rejects(app.update(ids[0], subjects.get(ids[0])), { code: "cannot-seal" });
   await assert.rejects(app.update(good, { diagnosis: "x".repeat(2000) }), { code: "schema", message: /diagnosis/ });
+});
+
+test("a node refuses a malformed value, and one from an older node gets an error of its own", async (t) => {
+  const { id } = await node.client.deposit({ display_name: "Ada" });
+  const whole = await sealed.seal("diagnosis", "asthma", ID);
+  for (const [reason, diagnosis] of [
+    [/truncated/, whole.slice(0, 200)],
+    [/unknown format/, `B${whole.slice(1)}`],
+  ]) {
+    await assert.rejects(client(t).update(id, { diagnosis }), { code: "schema" });
+    const older = await fake(t, json(200, { subjects: { [ID]: { display_name: "Ada", diagnosis } }, missing: [] }));
+    const { subjects } = await connect(t, [older], { sealed }).resolve([ID], ["display_name", "diagnosis"]);
+    closed(subjects.get(ID).diagnosis, reason);
+    assert.equal(subjects.get(ID).display_name, "Ada");
+  }
 });
 
 test("a login needs a context, and a page one for each person", async () => {

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives import serialization as s
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
 from cryptography.hazmat.primitives.hpke import AEAD, KDF, KEM, Suite
-from fakes import ID, Case, hang_up, stored, until
+from fakes import ID, Case, answer, hang_up, stored, until
 
 from cloakroom import AsyncCloakroom, CloakroomError, Source, label
 from cloakroom.sealed import Field, Sealer
@@ -81,8 +81,6 @@ class Sealed(Case):
         good = app.deposit({"diagnosis": "asthma"}).id
         strangers = Sealer({"diagnosis": Field([STRANGER.public_key()])})
         cases = {
-            "truncated": lambda id: SEALED.seal("diagnosis", "asthma", id)[:200],
-            "unknown format": lambda id: "B" + SEALED.seal("diagnosis", "asthma", id)[1:],
             "other readers": lambda id: strangers.seal("diagnosis", "asthma", id),
             "another person": lambda _: SEALED.seal("diagnosis", "asthma", good),
             "old name as the label": lambda id: SEALED.seal("notes", "asthma", id),
@@ -97,10 +95,22 @@ class Sealed(Case):
             self.closed(fields["diagnosis"], reason)
             self.assertEqual((fields["display_name"], fields["notes"]), ("Ada", "fine"))
         self.assertEqual(app.names([ids[0], good], field="diagnosis"), {ids[0]: label(ids[0]), good: "asthma"})
-        self.closed(errors[0], "truncated")
+        self.closed(errors[0], "other readers")
         self.closed(self.client(sealed=sealer()).get(good).fields["diagnosis"], "no private key")
         self.closed(self.failure(app.update, ids[0], result.subjects[ids[0]]), "string", "cannot-seal")
         self.closed(self.failure(app.update, good, {"diagnosis": "x" * 2000}), "long", "schema")
+
+    def test_a_node_refuses_a_malformed_value_and_one_from_an_older_node_gets_an_error_of_its_own(self):
+        raw = self.client()
+        id = raw.deposit({"display_name": "Ada"}).id
+        whole = SEALED.seal("diagnosis", "asthma", ID)
+        for reason, text in {"truncated": whole[:200], "unknown format": "B" + whole[1:]}.items():
+            self.assertEqual(self.failure(raw.update, id, {"diagnosis": text}).code, "schema")
+            page = {"subjects": {ID: {"display_name": "Ada", "diagnosis": text}}, "missing": []}
+            app = self.connect(self.fake(answer(200, page)), sealed=SEALED)
+            (fields,) = app.resolve([ID], ["display_name", "diagnosis"]).subjects.values()
+            self.closed(fields["diagnosis"], reason)
+            self.assertEqual(fields["display_name"], "Ada")
 
     def test_a_login_needs_a_context_and_a_page_one_for_each_person(self):
         async def main():
