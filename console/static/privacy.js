@@ -164,7 +164,7 @@ function verifier() {
         ? html`<p>${compromised ? badge("signed by a stolen key", "warn") : badge("valid", "good")}
           This cluster has signed that ${receipt.fields ? `${listOf(receipt.fields)} of ` : ""}<code>${receipt.id}</code> was erased on ${time(receipt.erased)}: ${receipt.statement}.
           ${receipt.unknown ? NOBODY : ""}
-          ${earlier ? "The cluster was restored or recovered since, which undoes an erasure that came after the backup." : ""}
+          ${earlier ? "It was signed by the history from which this cluster was restored or recovered, so erase the person again if that came after the backup." : ""}
           ${compromised ? "The thief could have made this receipt too. Erase the person again for a new one." : ""}</p>
           ${terminal(`cloakroom receipts keys --addr ${state.snapshot.value?.api_addr} ${state.snapshot.value?.flags} > keys.json\ncloakroom receipts verify --keys keys.json FILE`)}`
         : ""

@@ -195,7 +195,7 @@ func statementOf(r client.Receipt) string {
 		text += fmt.Sprintf(", %d source(s) blocked", r.BlockedSources)
 	}
 	if r.EarlierHistory {
-		text += "; signed before the cluster was restored or recovered, which undoes an erasure that came after the backup"
+		text += "; signed by the history from which this cluster was restored or recovered, so erase the person again if that came after the backup"
 	}
 	return text
 }
