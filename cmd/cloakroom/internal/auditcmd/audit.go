@@ -130,14 +130,18 @@ cluster. It refuses a log that contradicts a head or its own hashes.`,
 		}
 		if node == "" {
 			return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-				return verifyCluster(c.Context(), env, server, fixedHeads(heads))
+				return verifyCluster(c.Context(), env, server, withLaterTrims(heads, server.AuditHeadList))
 			})
 		}
 		report, err := verifyLog(env, files, node, heads)
 		if err != nil {
 			return err
 		}
-		return printAuditReport(env, report)
+		err = printAuditReport(env, report)
+		if err != nil && report.Has(audit.FaultDeleted) {
+			return cli.WithHint(err, "First check that you have named all files of the log, and that the heads are from after its last trim.")
+		}
+		return err
 	}
 	return env.JSONFlag(c)
 }

@@ -28,8 +28,26 @@ type nodeReportJSON struct {
 // headLoader returns the heads against which logs are checked.
 type headLoader func(context.Context) (client.AuditHeadList, error)
 
-func fixedHeads(heads client.AuditHeadList) headLoader {
-	return func(context.Context) (client.AuditHeadList, error) { return heads, nil }
+// withLaterTrims returns a loader of saved heads. It takes from the cluster only what audit.keep has deleted, because
+// the saved heads cannot know of a later trim.
+func withLaterTrims(saved client.AuditHeadList, current headLoader) headLoader {
+	return func(ctx context.Context) (client.AuditHeadList, error) {
+		now, err := current(ctx)
+		heads := saved
+		heads.Chains = slices.Clone(saved.Chains)
+		for i := range heads.Chains {
+			chain := &heads.Chains[i]
+			sharesHead := func(life string) bool { return slices.Contains(chain.Lives, life) }
+			for _, later := range now.Chains {
+				if later.First > chain.First && slices.ContainsFunc(later.Lives, sharesHead) {
+					chain.First = later.First
+					chain.FirstHash = later.FirstHash
+					chain.KeptSince = later.KeptSince
+				}
+			}
+		}
+		return heads, err
+	}
 }
 
 // verifyCluster checks the logs of every name that has a log or a head.

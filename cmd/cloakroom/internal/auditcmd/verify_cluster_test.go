@@ -2,10 +2,12 @@ package auditcmd
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -108,5 +110,22 @@ func TestAcceptingALossSucceedsAtANodeThatLags(t *testing.T) {
 	var out strings.Builder
 	if err := acceptLoss(t.Context(), &cli.Env{Out: &out}, server, "n1"); err != nil || !accepted {
 		t.Errorf("got %v: %s", err, &out)
+	}
+}
+
+func fixedHeads(heads client.AuditHeadList) headLoader {
+	return func(context.Context) (client.AuditHeadList, error) { return heads, nil }
+}
+
+func TestSavedHeadsTakeOnlyTheLaterTrimsOfTheirOwnChains(t *testing.T) {
+	saved := client.AuditHeadList{Heads: []client.AuditHead{{Node: "n1", Seq: 5}}}
+	saved.Chains = []sysapi.AuditChain{{Node: "n1", Lives: []string{"a"}, First: 1}, {Node: "n1", Lives: []string{"b"}, First: 1}}
+	now := client.AuditHeadList{Heads: []client.AuditHead{{Node: "n1", Seq: 90}}}
+	now.Chains = []sysapi.AuditChain{{Node: "n1", Lives: []string{"b", "c"}, First: 40, FirstHash: "ab", End: "lost"}}
+	got, err := withLaterTrims(saved, fixedHeads(now))(t.Context())
+	want := saved
+	want.Chains = []sysapi.AuditChain{saved.Chains[0], {Node: "n1", Lives: []string{"b"}, First: 40, FirstHash: "ab"}}
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
 }
