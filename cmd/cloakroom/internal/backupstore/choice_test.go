@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -249,5 +251,18 @@ func TestARenamedBackupIsRestoredAndNeverDeleted(t *testing.T) {
 	s.add(state{time: 3})
 	if p := s.prune(2, 1); len(p.Deleted) != 1 || p.Deleted[0] != s.files[0].String() {
 		t.Errorf("got %+v", p)
+	}
+}
+
+func TestAShellPatternForAWholeFolderMayIncludeTheAuditLogs(t *testing.T) {
+	dir := t.TempDir()
+	at, err := ParseFolder(dir)
+	must(t, err)
+	newBackupFolder(t, at, []state{{time: 1}})
+	must(t, os.Mkdir(filepath.Join(dir, "audit-0123abcd"), 0o700))
+	args, err := filepath.Glob(dir + "/*")
+	must(t, err)
+	if got, _, err := Sources(t.Context(), args, "", time.Time{}, nil, func(string) {}); err != nil || len(got) != 1 {
+		t.Errorf("got %d backups of %v, %v, want 1", len(got), args, err)
 	}
 }

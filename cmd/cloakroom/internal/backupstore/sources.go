@@ -3,12 +3,17 @@ package backupstore
 import (
 	"context"
 	"io"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"time"
 
 	"cloakroom/internal/backup"
 	"cloakroom/node"
 )
+
+// auditFolder matches the name of the folder with the audit logs that are saved beside the backups.
+var auditFolder = regexp.MustCompile(`^audit-[0-9a-f]{8}$`)
 
 // Sources returns the backups that the arguments of a restore name, and the pieces of audit logs beside them.
 // The argument "-" is read from stdin. Unless before is zero, a folder also contributes its newest backup from before
@@ -20,6 +25,9 @@ func Sources(
 		if arg == "-" {
 			open := func() (io.ReadCloser, error) { return io.NopCloser(stdin), nil }
 			sources = append(sources, node.BackupSource{Name: "standard input", Open: open})
+			continue
+		}
+		if len(args) > 1 && auditFolder.MatchString(filepath.Base(arg)) { // from FOLDER/*; addAudit finds its pieces
 			continue
 		}
 		l, err := Parse(arg)
