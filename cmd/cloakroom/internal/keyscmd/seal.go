@@ -81,6 +81,9 @@ func mergeSeal(before, now client.Seal, elapsed time.Duration) client.Seal {
 			continue
 		}
 		now.Nodes[i] = client.SealedNode{Name: n.Name, Reason: client.NotReached}
+		if n.Sealed {
+			now.Nodes[i].Reason = "it was sealed earlier, but has not confirmed that to this command"
+		}
 		if at := slices.IndexFunc(before.Nodes, func(b client.SealedNode) bool { return b.Name == n.Name }); at >= 0 {
 			now.Nodes[i] = before.Nodes[at]
 		}
