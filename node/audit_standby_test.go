@@ -328,3 +328,33 @@ func TestTheRingPassesOverANodeWithoutAnAuditFile(t *testing.T) {
 		}
 	})
 }
+
+func TestTheCopyStandsInForTheDeletedLogOfARunningNode(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newStandbyCluster(t, func(cfg *node.Config) { cfg.AuditMaxSize = 0 })
+		ids := []string{c.read("n3"), c.read("n3")}
+		for range 2 {
+			<-time.After(headTime)
+			c.must(os.Remove(filepath.Join(c.dir, "n3", "audit.log")))
+			<-time.After(headTime)
+			ids = append(ids, c.read("n3"))
+			c.nodes["n3"].resolveLatest(ids[:1], `["display_name"]`)
+			<-time.After(headTime)
+			for _, id := range ids {
+				if got := c.wantRead(id); !got.Complete {
+					t.Errorf("the gaps are %v", got.Gaps)
+				}
+			}
+			c.wantEveryHeadOnce()
+		}
+
+		// A copy that lacks its last entry stands in for nothing.
+		for _, path := range must[[]string](t)(filepath.Glob(filepath.Join(c.dir, "n1", "audit-removed", "n3", "*"))) {
+			lines := slices.Collect(bytes.Lines(must[[]byte](t)(os.ReadFile(path))))
+			c.must(os.WriteFile(path, slices.Concat(lines[:len(lines)-1]...), 0o600))
+		}
+		if gaps := quoted(c.wantRead(ids[0]).Gaps); strings.Count(gaps, "are missing") != 2 {
+			t.Errorf("with a short copy, the gaps are %s", gaps)
+		}
+	})
+}

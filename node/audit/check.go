@@ -3,6 +3,7 @@ package audit
 import (
 	"bufio"
 	"bytes"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -81,6 +82,9 @@ func (c *Check) Read(r io.Reader) error {
 			c.line(c.lines, lines.Bytes())
 		}
 	}
+	if len(c.logs) > 0 {
+		c.log().markEnd(c.chain.head)
+	}
 	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
 		return fmt.Errorf("check audit log: line %d has more than %d bytes: this is no audit log", c.lines+1, maxLine)
 	} else if err != nil {
@@ -119,11 +123,14 @@ func (c *Check) line(number uint64, line []byte) {
 		c.first = stated
 		c.report.First = stated.Seq
 	}
+	log := c.log()
+	if c.opening || stated == log.start || c.edges[stated] || c.stored[stated] != (roles{}) {
+		log.mark(stated, covered)
+	}
 	c.chain.head = stated
 	c.opening = false
 	c.apart = false
 
-	log := c.log()
 	log.last = stated.Seq
 	log.to = timeOf(covered)
 	log.loss = loss
@@ -229,11 +236,18 @@ func (c *Check) beginLog(number uint64, covered []byte, first Head) {
 		line:      number,
 		folder:    c.folders,
 		copied:    c.copied,
+		marks:     map[Head][sha256.Size]byte{},
 	})
 	c.chain.head = Head{}
 	c.known = false
 	c.proof.endLog()
+	c.proof.log = len(c.logs) - 1
+	before := slices.IndexFunc(c.logs, func(log extent) bool {
+		return !log.lost && Start{first, covered}.Follows(log.written)
+	})
 	switch {
+	case before >= 0 && first.Seq > 1:
+		c.continueLog(before, number)
 	case first.Seq > 1:
 		c.addUnlinked(number, first, ReasonFirst)
 	case c.chain.next(covered) != first:
@@ -242,6 +256,18 @@ func (c *Check) beginLog(number uint64, covered []byte, first Head) {
 	default:
 		c.proof.add(first.Seq, number)
 	}
+}
+
+// continueLog handles a first entry that follows the last one of an earlier [extent], as if one folder had both.
+func (c *Check) continueLog(before int, number uint64) {
+	log := c.log()
+	if !followsRestart(log.firstLine) {
+		log.continues = append([]int{before}, c.logs[before].continues...)
+	}
+	for _, earlier := range log.continues {
+		c.proof.resume(earlier)
+	}
+	c.proof.add(log.first, number)
 }
 
 // endLog judges the current hash chain when another begins, at the line number and with the entry next. The hashes use
@@ -266,7 +292,10 @@ func (c *Check) endLog(number, next uint64) {
 	if next > 1 {
 		c.report.Trimmed = append(c.report.Trimmed, next)
 	}
-	if !c.apart || log.lost { // two folders may have the same log
+	isSecondCopy := slices.ContainsFunc(c.logs, func(other extent) bool {
+		return other.folder != log.folder && other.written == log.written && other.lost == log.lost
+	})
+	if (!c.apart || log.lost) && !isSecondCopy { // two folders may have the same log
 		c.report.Begun++
 	}
 }

@@ -25,13 +25,13 @@ const (
 func (c *Check) Compare(want Expected) Report {
 	read := c.report
 	read.Last = c.chain.head
-	read.Proven = c.proof.proven
-	read.Unproven = c.proof.unproven()
+	c.countOnce(&read)
 	judged := comparison{Expected: want, logs: c.logs, report: compare(want, c.logs, read)}
 	for _, log := range c.logs {
 		judged.judgeDeleted(log, time.Now())
 	}
 	r := judged.report
+	r.AwaitsHead = judged.awaitsHead(c.proof.ranges)
 	slices.SortStableFunc(r.Faults, func(a, b Fault) int { return cmp.Compare(a.Line, b.Line) })
 	r.Unproven = append(r.Unproven, want.unnamed(r, c.logs, c.proof.runs)...)
 	slices.SortStableFunc(r.Unproven, func(a, b Range) int {

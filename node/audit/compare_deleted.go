@@ -45,14 +45,12 @@ func (c *comparison) judgeDeleted(log extent, now time.Time) {
 }
 
 // precedes reports whether the extent other has the entries just before log. Anybody can invent a copy with the right
-// numbers, so a hash must tie the two together. A single entry does not count, because no hash covers its text.
+// numbers, so a hash must tie the two together.
 func (c *comparison) precedes(other, log extent) bool {
-	if other.first >= log.first || other.last == other.first {
+	if other.first >= log.first || !other.endIsLinked() {
 		return false
 	}
 	isOutlineOfLog := func(r *outline) bool { return slices.Contains(c.outlinesOf(log), r) }
 	provenByHead := other.lastHead >= log.first-1 && slices.ContainsFunc(c.outlinesOf(other), isOutlineOfLog)
-	overlaps := slices.Contains(log.shared, other.written) || slices.Contains(other.shared, log.start)
-	end := newChain(other.written)
-	return provenByHead || overlaps || end.next(log.firstLine) == log.start
+	return provenByHead || other.leadsTo(log)
 }

@@ -15,6 +15,7 @@ type gap struct {
 	when        Span   // To is before From if the clock went back
 	first, last uint64 // last is 0 if it is unknown
 	next        uint64 // with endUnknown: the entry with which the log starts again
+	before      *Start // with headTrimmed: the entry after them, if it is the first of its [extent]
 	confirmed   bool   // with headTrimmed: the directory knows that audit.keep has deleted them
 
 	// firstUnproven, if it is below first, is where the entries begin that the gap leaves unproven.

@@ -9,14 +9,18 @@ func (c *comparison) judgeStart(before, log extent) {
 	if !endIsKnown {
 		c.addGap(gap{why: endUnknown, first: before.last + 1, next: log.first, when: Span{before.to, log.from}})
 	}
-	if log.first == 1 {
+	if log.first == 1 || slices.ContainsFunc(c.logs, func(other extent) bool { return other.leadsTo(log) }) {
 		return
 	}
 	when := Span{c.began(log), log.beganBy}
 	if when.From.IsZero() {
 		when.From = before.to
 	}
+	known := len(c.report.gaps)
 	c.listTrim(log, 1, log.first-1, log.line, when)
+	for i := known; i < len(c.report.gaps) && log.firstLine != nil; i++ {
+		c.report.gaps[i].before = &Start{log.start, log.firstLine}
+	}
 }
 
 // firstKept returns the number of the oldest entry that the chain of an [extent] must still have, or 0 without an

@@ -24,11 +24,14 @@ type extent struct {
 	folder      int  // counts the calls of [Check.Folder]
 	copied      bool // see [Check.Folder]
 
+	start     Head   // the first entry
+	firstLine []byte // the part of its line that its hash covers
+
 	// Only a check sets these four.
-	start     Head      // the first entry
-	firstLine []byte    // the part of its line that its hash covers
-	secondAt  time.Time // the time of the second entry
-	shared    []Head    // those of its entries with which an extent that was read earlier begins or ends
+	marks     map[Head][sha256.Size]byte // see [extent.mark]
+	continues []int                      // the earlier extents that lead to it without a restart, the nearest first
+	secondAt  time.Time                  // the time of the second entry
+	shared    []Head                     // those of its entries with which an extent that was read earlier begins or ends
 
 	broken   bool // an entry does not follow from the one before it; only a check sets it
 	atHead   bool // the last entry is a stored head

@@ -60,14 +60,15 @@ func CopyName(handle string) string {
 
 // logFile describes one file of a log by its name and its first entry.
 type logFile struct {
-	name     string
-	first    Head
-	at       time.Time
-	secondAt time.Time // of the second entry; zero if there is none
-	size     int64
-	plain    bool // not compressed
-	blanks   int  // empty lines before the first entry; they announce copies of the previous file's last entries
-	loss     Loss // set if the first entry records one
+	name      string
+	first     Head
+	firstLine string // the part that its hash covers
+	at        time.Time
+	secondAt  time.Time // of the second entry; zero if there is none
+	size      int64
+	plain     bool // not compressed
+	blanks    int  // empty lines before the first entry; they announce copies of the previous file's last entries
+	loss      Loss // set if the first entry records one
 }
 
 // id identifies the bytes of a file, even after it was renamed.
@@ -151,6 +152,7 @@ func (v *logFile) readFirst(file io.Reader) error {
 	for lines.Scan() {
 		if covered, head, ok := splitLine(lines.Bytes()); ok {
 			v.first = head
+			v.firstLine = string(covered)
 			v.at = timeOf(covered)
 			v.plain = plain
 			if loss, lost := parseLoss(covered, head); lost {

@@ -1,6 +1,9 @@
 package audit
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 // Range is a range of entries that are not proven. Entries between its ends may be absent from the files.
 type Range struct {
@@ -33,7 +36,8 @@ const (
 // A run is a sequence of entries that follow each other in the hash chain, and that one process has written. A head
 // proves the run that ends with it, and nothing else.
 type proof struct {
-	proven uint64
+	proven []countedRange
+	log    int             // the index of the current [extent]
 	runs   map[Head]uint64 // the first entry that each head has proven
 	ranges []countedRange  // the entries that are not proven so far, in the order of their lines
 	run    int             // ranges[run:] are the current run
@@ -43,12 +47,28 @@ type proof struct {
 type countedRange struct {
 	Range
 	entries uint64
+	log     int // the index of its [extent]
+}
+
+// isOpenEndOf reports whether the range is in that extent, and a later head could still prove it.
+func (r countedRange) isOpenEndOf(log int) bool { return r.log == log && r.Reason == ReasonNoHead }
+
+// resume begins a run with the open end of an earlier extent, which the current one continues.
+func (p *proof) resume(log int) {
+	at := slices.IndexFunc(p.ranges, func(r countedRange) bool { return r.isOpenEndOf(log) })
+	if at < 0 {
+		return
+	}
+	end := p.ranges[at]
+	p.ranges = slices.Delete(p.ranges, at, at+1)
+	p.ranges = slices.Insert(p.ranges, p.run-1, end)
+	p.run--
 }
 
 // add appends an entry to the current run.
 func (p *proof) add(seq, line uint64) {
-	if !p.hasRun() || p.ranges[len(p.ranges)-1].Reason != ReasonNoHead {
-		p.ranges = append(p.ranges, countedRange{Range: Range{First: seq, Reason: ReasonNoHead, Line: line}})
+	if !p.hasRun() || !p.ranges[len(p.ranges)-1].isOpenEndOf(p.log) {
+		p.ranges = append(p.ranges, countedRange{Range: Range{First: seq, Reason: ReasonNoHead, Line: line}, log: p.log})
 	}
 	last := &p.ranges[len(p.ranges)-1]
 	last.First = min(last.First, seq)
@@ -65,9 +85,7 @@ func (p *proof) prove(head Head) {
 	}
 	first := p.ranges[p.run].First
 	p.runs[head] = min(first, cmp.Or(p.runs[head], first)) // two folders may have the same log
-	for _, r := range p.ranges[p.run:] {
-		p.proven += r.entries
-	}
+	p.proven = append(p.proven, p.ranges[p.run:]...)
 	p.ranges = p.ranges[:p.run]
 	p.joins = false
 }
@@ -94,7 +112,7 @@ func (p *proof) endRun(why Reason) {
 
 // keep appends a range, or joins it to the one before. So a file of garbage gives one range, and not one for each line.
 func (p *proof) keep(r countedRange) {
-	joins := p.joins && p.ranges[len(p.ranges)-1].Reason == r.Reason
+	joins := p.joins && p.ranges[len(p.ranges)-1].Reason == r.Reason && p.ranges[len(p.ranges)-1].log == r.log
 	p.joins = true
 	if !joins {
 		p.ranges = append(p.ranges, r)
@@ -110,12 +128,4 @@ func (p *proof) keep(r countedRange) {
 func (p *proof) endLog() {
 	p.endRun(ReasonNoHead)
 	p.joins = false
-}
-
-// unproven returns the entries that are not proven.
-func (p *proof) unproven() (list []Range) {
-	for _, r := range p.ranges {
-		list = append(list, r.Range)
-	}
-	return list
 }

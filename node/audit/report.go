@@ -11,7 +11,7 @@ const maxFaults = 20
 
 // Report is the result of a [Check].
 type Report struct {
-	Entries uint64 // number of whole lines
+	Entries uint64 // number of whole lines, without second copies of them
 	First   uint64 // number of the first entry; if above 1, earlier files are missing
 	Last    Head   // number and chain hash of the latest entry
 	Proven  uint64 // entries that a stored head shows to be unchanged
@@ -26,6 +26,8 @@ type Report struct {
 	// Unproven names every entry that is not among the proven ones, except those of accepted losses and those after the
 	// last head that the files lack.
 	Unproven []Range
+	// AwaitsHead says that some of them are the newest of a running node, which may still report a head.
+	AwaitsHead bool
 	// Ignored has the first lines that are no entries of the log, such as torn ones.
 	Ignored []uint64
 

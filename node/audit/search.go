@@ -99,6 +99,10 @@ type Search struct {
 	Gaps []string
 	// GapEnds has, for some of Gaps, the time after which they lack nothing.
 	GapEnds map[string]time.Time
+	// GapsBefore has, for those of Gaps that lie before the start of the log, the entry after them. Such a gap lacks
+	// nothing if that entry follows one of the Ends of another search, which reports its own gaps.
+	GapsBefore map[string]Start
+	Ends       []Head
 	// FirstCall is when the earliest call began that names one of People. Fresh has those of People who are in a line
 	// with [Entry.Fresh] or [Entry.Drawn].
 	FirstCall time.Time
@@ -162,6 +166,10 @@ func (s *Search) Files(ctx context.Context, files FileSet) {
 	} else if end < len(list) {
 		next := &list[end]
 		s.recordEntry(next.first, next.at)
+		s.recordLine([]byte(next.firstLine))
+		if s.copied {
+			s.Ends = append(s.Ends, files.lastHead())
+		}
 		s.dateFirstEntry(next.secondAt)
 		s.dropAnchorsFrom(next)
 		for _, skipped := range list[end:] {
@@ -231,6 +239,7 @@ func (s *Search) begin() {
 	s.chain = newChain(Head{})       // no line is checked yet
 	s.buffer = make([]byte, 128<<10) // for the scanner of each file
 	s.GapEnds = map[string]time.Time{}
+	s.GapsBefore = map[string]Start{}
 	if s.Progress == nil {
 		s.Progress = func(int64, int64) {}
 	}
@@ -331,6 +340,7 @@ func (s *Search) link(covered []byte, head Head) {
 		s.gap("entry %d, or the one before it, was changed", head.Seq)
 		s.recordEntry(head, at)
 	}
+	s.recordLine(covered)
 	if s.log().atHead {
 		s.recordHead(head)
 	}

@@ -37,10 +37,17 @@ func (s *Search) recordEntry(head Head, at time.Time) {
 // beginLog begins an [extent] with that entry.
 func (s *Search) beginLog(head Head, at time.Time) {
 	if s.countBreak() {
-		s.logs = append(s.logs, extent{first: head.Seq, from: at, beganBy: at, copied: s.copied})
+		s.logs = append(s.logs, extent{first: head.Seq, start: head, from: at, beganBy: at, copied: s.copied})
 	}
 	s.extendTo(head, at)
 	s.dateFirstEntry(firstReport(s.Anchors, head))
+}
+
+// recordLine keeps the line of the last entry, if that is the first of its [extent].
+func (s *Search) recordLine(covered []byte) {
+	if log := s.log(); log.last == log.first && log.firstLine == nil {
+		log.firstLine = slices.Clone(covered)
+	}
 }
 
 // countBreak reports whether there is room for another extent or hole.
@@ -117,6 +124,11 @@ func (s *Search) reportGaps() {
 		}
 		absent = slices.DeleteFunc(absent, g.includes) // they would repeat this gap
 	}
+	for _, log := range s.logs {
+		if log.endIsLinked() && !log.lost {
+			s.Ends = append(s.Ends, log.written)
+		}
+	}
 	s.Anchors = nil
 	for _, h := range absent {
 		s.Anchors = append(s.Anchors, h.Anchor)
@@ -126,6 +138,9 @@ func (s *Search) reportGaps() {
 func (s *Search) recordGap(g gap) {
 	text := g.String()
 	s.gap("%s", text)
+	if g.before != nil && slices.Contains(s.Gaps, text) {
+		s.GapsBefore[text] = *g.before
+	}
 	if g.when.To.Before(g.when.From) || !slices.Contains(s.Gaps, text) {
 		return // the clock went back, or there are too many gaps
 	}

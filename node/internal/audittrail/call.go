@@ -112,21 +112,25 @@ type logResult struct {
 	Lost    []audit.Loss `json:",omitempty"`
 
 	// See [audit.Search].
-	GapEnds   map[string]time.Time  `json:",omitempty"`
-	FirstCall time.Time             `json:",omitzero"`
-	Fresh     []cloakroom.Pseudonym `json:",omitempty"`
+	GapEnds    map[string]time.Time   `json:",omitempty"`
+	GapsBefore map[string]audit.Start `json:",omitempty"`
+	Ends       []audit.Head           `json:",omitempty"`
+	FirstCall  time.Time              `json:",omitzero"`
+	Fresh      []cloakroom.Pseudonym  `json:",omitempty"`
 }
 
 func resultOf(node string, s *audit.Search) logResult {
 	return logResult{
-		Node:      node,
-		Gaps:      s.Gaps,
-		Absent:    s.Anchors,
-		Unnamed:   s.Unnamed,
-		Lost:      s.Lost,
-		GapEnds:   s.GapEnds,
-		FirstCall: s.FirstCall,
-		Fresh:     s.Fresh,
+		Node:       node,
+		Gaps:       s.Gaps,
+		Absent:     s.Anchors,
+		Unnamed:    s.Unnamed,
+		Lost:       s.Lost,
+		GapEnds:    s.GapEnds,
+		GapsBefore: s.GapsBefore,
+		Ends:       s.Ends,
+		FirstCall:  s.FirstCall,
+		Fresh:      s.Fresh,
 	}
 }
 

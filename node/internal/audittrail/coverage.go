@@ -16,6 +16,7 @@ type coverage struct {
 	anchors []audit.Anchor // the audit entries that nodes have reported to the directory
 	absent  []audit.Anchor // the anchors that no node has found
 	lost    []nodeLoss
+	read    []logResult
 
 	historyGaps []sysapi.AuditGap // gaps that affect only the history and the actors, not the reads
 	changed     bool              // not every node has answered response.Unchanged
@@ -76,6 +77,7 @@ func (c *coverage) historyGap(node, detail string) {
 
 // add notes the logs that one node has read.
 func (c *coverage) add(logs []logResult) {
+	c.read = append(c.read, logs...)
 	for _, log := range logs {
 		c.Logs = union(c.Logs, []string{log.Node})
 		for _, loss := range log.Lost {
@@ -98,6 +100,26 @@ func (c *coverage) add(logs []logResult) {
 			return a.Node == log.Node && !slices.ContainsFunc(log.Absent, sameHead)
 		})
 	}
+}
+
+// dropGapsThatCopiesFill removes the gap before the start of a log if another log with its name leads up to that start.
+func (c *coverage) dropGapsThatCopiesFill() {
+	c.Gaps = slices.DeleteFunc(c.Gaps, func(gap sysapi.AuditGap) bool {
+		var starts []audit.Start
+		var ends []audit.Head
+		for _, log := range c.read {
+			if log.Node != gap.Node {
+				continue
+			}
+			ends = append(ends, log.Ends...)
+			if slices.Contains(log.Gaps, gap.Detail) {
+				starts = append(starts, log.GapsBefore[gap.Detail])
+			}
+		}
+		unfilled := func(start audit.Start) bool { return !slices.ContainsFunc(ends, start.Follows) }
+		return len(starts) > 0 && !slices.ContainsFunc(starts, unfilled)
+	})
+	c.Complete = len(c.Gaps) == 0
 }
 
 // addUnanswered adds a gap for a node that did not answer.

@@ -22,6 +22,7 @@ const removedGap = "the node was removed, and no node has its log in " + removed
 
 // close adds the gaps that only all answers together show, and sorts the gaps.
 func (c *coverage) close(view *directory.View, state directory.AuditState) {
+	c.dropGapsThatCopiesFill()
 	c.addAbsent(state)
 	c.addUnreported(view, state)
 	c.addLosses(view)

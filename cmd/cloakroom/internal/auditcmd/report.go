@@ -169,6 +169,8 @@ func passed(r audit.Report) string {
 		return "passed, but nothing is proven: these entries lead to no head that the node has reported to the cluster"
 	case slices.ContainsFunc(r.Unproven, unconfirmed):
 		return "passed, apart from a trim that the cluster has not confirmed"
+	case r.Proven < r.Entries && !r.AwaitsHead:
+		return "passed: the proven entries are as they were written"
 	case r.Proven < r.Entries:
 		return "passed: the proven entries are as they were written. " +
 			"Newer ones are proven once the node reports them, every ten seconds"

@@ -170,7 +170,9 @@ func onlyInBackups(logs []client.AuditLog) (nodes []string) {
 func adviceOnLoss(node string, inBackups bool) string {
 	node = cli.Printable(node)
 	if !inBackups {
-		return "if neither a disk nor the next backup brings them back, run `cloakroom audit verify --accept-loss " + node + "`"
+		return "run `cloakroom backup save FOLDER` with your folder of backups, and verify again: " +
+			"that returns the saved entries, or shows how to put them back; " +
+			"only if no backup or disk has them, run `cloakroom audit verify --accept-loss " + node + "`"
 	}
 	return "the backups have entries of " + node + " that no node has, so return them instead of accepting a loss: " +
 		"run `cloakroom backup verify FOLDER --share-file SHARE --audit-out logs`, " +
