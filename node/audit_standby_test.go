@@ -337,6 +337,9 @@ func TestTheCopyStandsInForTheDeletedLogOfARunningNode(t *testing.T) {
 			<-time.After(headTime)
 			c.must(os.Remove(filepath.Join(c.dir, "n3", "audit.log")))
 			<-time.After(headTime)
+			if got := c.wantRead(ids[0]); !got.Complete {
+				t.Errorf("before the next entry, the gaps are %v", got.Gaps)
+			}
 			ids = append(ids, c.read("n3"))
 			c.nodes["n3"].resolveLatest(ids[:1], `["display_name"]`)
 			<-time.After(headTime)

@@ -98,8 +98,9 @@ func without(ranges []countedRange, first, last uint64) (rest []countedRange) {
 		return ranges
 	}
 	for _, r := range ranges {
-		before, after := r, r
+		before := r
 		before.Last = min(r.Last, first-1)
+		after := r
 		after.First = max(r.First, last+1)
 		after.Line += after.First - r.First
 		for _, part := range []countedRange{before, after} {

@@ -29,7 +29,7 @@ type extent struct {
 
 	// Only a check sets these four.
 	marks     map[Head][sha256.Size]byte // see [extent.mark]
-	continues []int                      // the earlier extents that lead to it without a restart, the nearest first
+	continues []int                      // the extents that lead to it without a restart, nearest first
 	secondAt  time.Time                  // the time of the second entry
 	shared    []Head                     // those of its entries with which an extent that was read earlier begins or ends
 

@@ -68,7 +68,8 @@ func (p *proof) resume(log int) {
 // add appends an entry to the current run.
 func (p *proof) add(seq, line uint64) {
 	if !p.hasRun() || !p.ranges[len(p.ranges)-1].isOpenEndOf(p.log) {
-		p.ranges = append(p.ranges, countedRange{Range: Range{First: seq, Reason: ReasonNoHead, Line: line}, log: p.log})
+		next := Range{First: seq, Reason: ReasonNoHead, Line: line}
+		p.ranges = append(p.ranges, countedRange{Range: next, log: p.log})
 	}
 	last := &p.ranges[len(p.ranges)-1]
 	last.First = min(last.First, seq)

@@ -111,6 +111,8 @@ type logResult struct {
 	Unnamed time.Time    `json:",omitzero"` // see [audit.Search.Unnamed]
 	Lost    []audit.Loss `json:",omitempty"`
 
+	Newest audit.Head `json:",omitzero"` // with newestGap: the last entry that the node has written
+
 	// See [audit.Search].
 	GapEnds    map[string]time.Time   `json:",omitempty"`
 	GapsBefore map[string]audit.Start `json:",omitempty"`

@@ -102,24 +102,32 @@ func (c *coverage) add(logs []logResult) {
 	}
 }
 
-// dropGapsThatCopiesFill removes the gap before the start of a log if another log with its name leads up to that start.
+// dropGapsThatCopiesFill removes the gaps whose entries are in another log with the same name.
 func (c *coverage) dropGapsThatCopiesFill() {
-	c.Gaps = slices.DeleteFunc(c.Gaps, func(gap sysapi.AuditGap) bool {
-		var starts []audit.Start
-		var ends []audit.Head
-		for _, log := range c.read {
-			if log.Node != gap.Node {
-				continue
-			}
-			ends = append(ends, log.Ends...)
-			if slices.Contains(log.Gaps, gap.Detail) {
-				starts = append(starts, log.GapsBefore[gap.Detail])
-			}
-		}
-		unfilled := func(start audit.Start) bool { return !slices.ContainsFunc(ends, start.Follows) }
-		return len(starts) > 0 && !slices.ContainsFunc(starts, unfilled)
-	})
+	c.Gaps = slices.DeleteFunc(c.Gaps, c.isFilled)
 	c.Complete = len(c.Gaps) == 0
+}
+
+// isFilled reports whether a copy ends just where a gap does, for each log that has this gap.
+func (c *coverage) isFilled(gap sysapi.AuditGap) bool {
+	var withGap []logResult
+	var ends []audit.Head
+	for _, log := range c.read {
+		if log.Node != gap.Node {
+			continue
+		}
+		ends = append(ends, log.Ends...)
+		if slices.Contains(log.Gaps, gap.Detail) {
+			withGap = append(withGap, log)
+		}
+	}
+	unfilled := func(log logResult) bool {
+		if gap.Detail == newestGap {
+			return log.Newest.Seq == 0 || !slices.Contains(ends, log.Newest)
+		}
+		return !slices.ContainsFunc(ends, log.GapsBefore[gap.Detail].Follows)
+	}
+	return len(withGap) > 0 && !slices.ContainsFunc(withGap, unfilled)
 }
 
 // addUnanswered adds a gap for a node that did not answer.

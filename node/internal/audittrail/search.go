@@ -17,6 +17,8 @@ const removedDir = "audit-removed"
 
 const noPath = "the node writes its log to a place that it cannot read"
 
+const newestGap = "the newest entries are not in the files"
+
 func (t *Trail) files() audit.FileSet {
 	return audit.FileSet{Dir: filepath.Dir(t.cfg.File), Live: filepath.Base(t.cfg.File)}
 }
@@ -102,6 +104,7 @@ func (t *Trail) visitStandbyOfDownNode(visit func(node string, files audit.FileS
 // that were cut short since the last report to the directory.
 func (t *Trail) searchOwn(ctx context.Context, s *audit.Search) logResult {
 	gaps := t.reads.Gaps(s.Span)
+	var newest audit.Head
 	switch {
 	case t.cfg.Log.InMemory():
 		s.Memory(ctx, t.cfg.Log.Recent(nil))
@@ -115,11 +118,14 @@ func (t *Trail) searchOwn(ctx context.Context, s *audit.Search) logResult {
 		s.Anchors = append(s.Anchors, end)
 		s.Files(ctx, t.files())
 		if end.Head.Seq > 0 && slices.Contains(s.Anchors, end) {
-			gaps = append(gaps, "the newest entries are not in the files")
+			gaps = append(gaps, newestGap)
+			newest = end.Head
 		}
 	}
 	s.Gaps = append(gaps, s.Gaps...)
-	return resultOf(t.cfg.Node, s)
+	result := resultOf(t.cfg.Node, s)
+	result.Newest = newest
+	return result
 }
 
 // removedLogs returns the removed nodes whose logs this node keeps.
