@@ -13,6 +13,12 @@ import (
 func loseTwoHolders(t *testing.T, wall *clock) (s *testCluster, removed []string) {
 	s = newCluster(t, options{nodes: 5, disk: "continuous", config: withClock(wall)})
 	s.deposit(ada)
+	return s, s.removeTwoHolders()
+}
+
+// removeTwoHolders kills two nodes of shard 0, and removes them as dead.
+func (s *testCluster) removeTwoHolders() (removed []string) {
+	t := s.t
 	for _, r := range s.node.DirectoryView().Shards[0].Replicas {
 		if r.Node != s.first && len(removed) < 2 {
 			removed = append(removed, r.Node)
@@ -23,7 +29,7 @@ func loseTwoHolders(t *testing.T, wall *clock) (s *testCluster, removed []string
 	for _, name := range removed {
 		await(t, name+" is removed", func() bool { return s.node.Operators().Remove(t.Context(), "operator", name, true) == nil })
 	}
-	return s, removed
+	return removed
 }
 
 func (s *testCluster) mustRecover() sysapi.RecoveryProgress {

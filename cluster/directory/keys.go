@@ -90,10 +90,11 @@ func (k *Keys) restart(epoch uint64) {
 	}
 }
 
-// repeatRewrap takes a rotation back from Forget, because recovered shards may accept old records again. A backup
-// from before they refuse those would end the wait for one, and then need the retired key.
+// repeatRewrap begins the phase Rewrap again, because restarted shards may hold and accept old records. A backup from
+// before they refuse those would end the wait for one, and then need the retired key. The new step also voids what the
+// nodes have reported about the former shards.
 func (k *Keys) repeatRewrap(epoch uint64) {
-	if k.Phase == Forget {
+	if k.Phase == Rewrap || k.Phase == Forget {
 		k.Phase = Rewrap
 		k.Step = epoch
 	}
@@ -122,7 +123,12 @@ func (v *View) LoadedBackupNeedsOldKey() bool {
 }
 
 func (v *View) needsOldKey(b *Backup) bool {
-	return v.Keys.Phase == Forget && b != nil && b.Began < v.Keys.Step
+	return b != nil && v.RotationOutdates(b.Began)
+}
+
+// RotationOutdates reports whether the rotation is ready to retire a key that a backup with that [Backup.Began] may need.
+func (v *View) RotationOutdates(began uint64) bool {
+	return v.Keys.Phase == Forget && began < v.Keys.Step
 }
 
 // Rekey is a new set of shares. It replaces [View.Recovery] once each of its custodians has confirmed.

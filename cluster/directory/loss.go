@@ -86,6 +86,9 @@ func reviveGroup(next *View, cmd *ReviveGroup) Result {
 	if cmd.Loss != nil {
 		s.Loss = cmd.Loss
 	}
+	if next.Features().RewrapAfterRestart() {
+		next.Keys.repeatRewrap(next.Epoch)
+	}
 	return Result{}
 }
 
@@ -102,6 +105,9 @@ func seeded(next *View, cmd *Seeded) Result {
 	}
 	next.setReplicas(cmd.Group, group.Replicas) // sets Changed, so commands based on older views are refused
 	next.Shards[cmd.Group-1].Seed = nil
+	if next.Features().RewrapAfterRestart() { // until now, the node may have reported on its replica of the former generation
+		next.Keys.repeatRewrap(next.Epoch)
+	}
 	return Result{}
 }
 

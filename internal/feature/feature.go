@@ -22,6 +22,9 @@ func (l Level) Supported() bool { return l >= Floor }
 // JoinTokenEnd reports whether a join token ends with its maker's access, and readmits no node that was removed after it was made.
 func (l Level) JoinTokenEnd() bool { return l >= 11 }
 
+// RewrapAfterRestart reports whether a key rotation repeats its rewrap when a shard begins a new generation.
+func (l Level) RewrapAfterRestart() bool { return l >= 11 }
+
 // PlannedStops reports whether the directory records the nodes that were reported as safe to stop.
 func (l Level) PlannedStops() bool { return l >= 11 }
 

@@ -183,9 +183,10 @@ func (s *Saver) Compare(saved sysapi.SavedBackup) (sysapi.BackupComparison, erro
 	if c.Directory().LoadsBackups() && c.UndoneSince(m.Indexes) {
 		changed = true // a stopping node may wait for a new backup, because it lacks some shards and cannot judge them
 	}
+	outdated := c.Directory().RotationOutdates(m.Began) // the job then saves at once, so the rotation need not wait
 	return sysapi.BackupComparison{
-		Changed:     changed,
-		Undone:      changed && c.UndoneSince(m.Indexes),
+		Changed:     changed || outdated,
+		Undone:      outdated || (changed && c.UndoneSince(m.Indexes)),
 		UrgentIndex: c.UrgentIndex(),
 	}, nil
 }
