@@ -86,6 +86,7 @@ type Cluster struct {
 
 	bootstrap  bootstrap.Components
 	reconciler *reconcile.Reconciler
+	takeOver   *network.Question[struct{}, takeOverReply] // see CheckLoaderCanLeave
 
 	mu    sync.Mutex // guards stage; never held during a wait
 	stage stage
@@ -137,6 +138,7 @@ func Assemble(cfg Config) (*Cluster, error) {
 	c.dirClient = dirclient.New(dirclient.Config{Local: c.local, Groups: c.groups, Net: c.net})
 	c.replicas = replicas.New(replicas.Config{Local: c.local, Groups: c.groups, Net: c.net, Propose: c.Propose, Order: c.Order})
 
+	c.takeOver = network.NewQuestion(c.net, "take-over-backups", c.answerTakeOver)
 	c.writer = newWriter(c)
 	c.reader = newReader(c)
 	c.readLeases = newReadLeases(c)

@@ -36,8 +36,13 @@ type DrainStatus struct {
 // request. The directory's leader does the work, and [Cluster.DrainStatus] reports the progress.
 //
 // It returns [cloakroom.ErrNotFound] for an unknown node, and [cloakroom.ErrConflict] for a
-// pending or removed one, which holds nothing.
+// pending or removed one, which holds nothing, or if [Cluster.CheckLoaderCanLeave] refuses.
 func (c *Cluster) Drain(ctx context.Context, node string, leadersOnly, cancel bool) error {
+	if !leadersOnly && !cancel {
+		if err := c.CheckLoaderCanLeave(ctx, node); err != nil {
+			return fmt.Errorf("drain %s: %w", node, err)
+		}
+	}
 	return c.orderIfMajority(ctx, "drain "+node, &directory.Command{DrainNode: &directory.DrainNode{
 		Name: node, LeadersOnly: leadersOnly, Cancel: cancel}})
 }

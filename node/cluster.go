@@ -80,6 +80,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		cfg.Disk, cfg.PrepareLevel, cfg.SignLog = n.disk(), n.folder.RaiseLevel, n.storage.SignLog
 		cfg.OpenBackup = n.openBackup
 		cfg.MayReload = n.cfg.FindBackup != nil
+		cfg.CheckBackups = n.checkCanTakeOver
 	}
 	if n.cfg.changeCluster != nil {
 		n.cfg.changeCluster(&cfg)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -43,6 +44,9 @@ func (n *Node) watchBackups(ctx context.Context) {
 			err = n.reloadAndReport(ctx)
 			nextCheck = 0
 		case n.Stage() == Ready && (view.Backup != checked || now >= nextCheck):
+			if view.Loader != nil && !view.IsLoader(n.cfg.Name) {
+				_, _ = n.cluster.RequestBackup(ctx) // the former loader may have had a newer one; after a failure, the job saves at its usual time
+			}
 			savedInThisRun := view.Backup != nil && view.Backup.Began >= firstEpoch
 			if _, err = n.checkBackups(ctx, savedInThisRun); err == nil {
 				checked = view.Backup
@@ -112,10 +116,38 @@ func (n *Node) findLoadable(ctx context.Context, mustExist bool) (*directory.Bac
 			found.Indexes = append(found.Indexes, position[1])
 		}
 	}
-	if _, limit := n.memory.Arena().Free(); a.PeopleBytes() > limit {
-		return found, fmt.Errorf("%s has more people than fit into the memory of %s, which must load all shards: raise its memory.limit", a.Name, n.cfg.Name)
+	return found, n.checkFits(a)
+}
+
+// checkCanTakeOver returns nil if this node could replace the loader: its own folder has a backup that it can load. That may
+// be older than the loader's, because two jobs save at different times.
+func (n *Node) checkCanTakeOver(ctx context.Context) error {
+	if n.Stage() != Ready {
+		return errors.New("it is not ready")
 	}
-	return found, nil
+	stored, err := n.cfg.FindBackup(ctx, BackupQuery{Fingerprint: n.ClusterFingerprint()})
+	if err != nil {
+		return err
+	}
+	if stored == nil {
+		return fmt.Errorf("%s has no backup yet", n.cfg.BackupFolder)
+	}
+	a, err := readStored(stored, backup.Skim)
+	if err != nil {
+		return err
+	}
+	if err := n.checkHistory(a, n.cluster.Directory()); err != nil {
+		return err
+	}
+	return n.checkFits(a)
+}
+
+// checkFits returns an error unless this node has the memory for all people in a.
+func (n *Node) checkFits(a *backup.Archive) error {
+	if _, limit := n.memory.Arena().Free(); a.PeopleBytes() > limit {
+		return fmt.Errorf("%s has more people than fit into the memory of %s, which must load all shards: raise its memory.limit", a.Name, n.cfg.Name)
+	}
+	return nil
 }
 
 func describeBackup(a *backup.Archive) directory.Backup {

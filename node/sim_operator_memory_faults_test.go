@@ -149,9 +149,10 @@ func (f *memoryOutages) loseLoader() {
 	f.onRemoval(loader, f.between(0, 3), f.blackOut)
 }
 
-// removeLoader replaces the node that loads the backups by one that does not.
+// removeLoader replaces the node that loads the backups by another, which the removal needs.
 func (f *memoryOutages) removeLoader() {
 	extra := f.addMachine()
+	extra.loads = true
 	f.operator.startWithToken(extra)
 	await(f.t, extra.name+" is ready", extra.ready)
 	loader := f.loader()

@@ -110,6 +110,8 @@ type Config struct {
 
 	// MayReload says that the node can load lost shards from backups. They then do not restart empty before it has had the chance.
 	MayReload bool
+	// CheckBackups returns nil if the node finds a backup that it could load, and otherwise why not. MayReload needs it.
+	CheckBackups func(context.Context) error
 	// Refounded is called when this node, as the directory's leader, has restarted a shard empty
 	// because all its voters were lost. It may be nil.
 	Refounded func(shard cloakroom.ShardID, generation uint32)

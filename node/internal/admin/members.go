@@ -131,6 +131,11 @@ func (s *Service) Drain(ctx context.Context, caller, name string, leadersOnly, c
 
 // Remove removes a drained node from the cluster, or with dead a node that will not come back.
 func (s *Service) Remove(ctx context.Context, caller, name string, dead bool) error {
+	if !dead {
+		if err := s.cluster.CheckLoaderCanLeave(ctx, name); err != nil {
+			return fmt.Errorf("remove %s: %w", name, err)
+		}
+	}
 	drained := !dead && s.cluster.Directory().Holds(name) == 0
 	if drained {
 		if err := s.cluster.CheckNoKeptLogs(ctx, name); err != nil {
