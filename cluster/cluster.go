@@ -333,6 +333,9 @@ func (c *Cluster) shutdown(crash bool) error {
 		c.net.Close()
 	}
 	c.replicas.Transfers.Close()
+	if !crash {
+		c.bootstrap.StopRecorder.Save()
+	}
 	c.stopShards(shards)
 	c.groups.StopMember(c.groups.Dir)
 	return nil

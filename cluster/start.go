@@ -111,6 +111,9 @@ func (c *Cluster) Start(ctx context.Context) error {
 		return fmt.Errorf("start shards: %w", err)
 	}
 	defer leave()
+	if err := c.bootstrap.StopRecorder.End(); err != nil {
+		return fmt.Errorf("start shards: %w", err)
+	}
 	view := c.Directory()
 	shards := make([]*groups.Shard, len(view.Shards))
 	for i := range shards {

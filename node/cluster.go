@@ -192,6 +192,7 @@ func (n *Node) disk() *cluster.Disk {
 		Check:      n.checkFolder,
 		History:    n.folder.HistoryFile(),
 		Former:     n.folder.FormerFile(),
+		Stopped:    n.folder.StoppedFile(),
 		CheckAge:   n.checkAge,
 	}
 }

@@ -143,7 +143,8 @@ func (n *Node) reload(ctx context.Context) error {
 	if err := n.local.RecordOwn("recover", target, "intent"); err != nil {
 		return err
 	}
-	err = n.cluster.ReloadLostShards(ctx, cluster.Reload{File: stored.Name, Began: a.Created, Complete: n.isComplete(a, view)})
+	from := cluster.Reload{File: stored.Name, Began: a.Created, Complete: n.isComplete(a, view), Indexes: shardIndexes(a)}
+	err = n.cluster.ReloadLostShards(ctx, from)
 	if err == nil && stored.Expire != nil {
 		if err := stored.Expire(ctx); err != nil {
 			n.cfg.Logger.Warn("the backups from before this load will not be deleted", "error", err)
@@ -153,7 +154,7 @@ func (n *Node) reload(ctx context.Context) error {
 }
 
 // checkNoneIsNewer returns an error if the loader has seen a newer backup than a, as when an old copy of the folder is
-// mounted. Several nodes report a loss after every stop, so nobody would notice. A cluster's only node reports one only then.
+// mounted. Several nodes would load it unattended, and only report a loss, as after any crash.
 func (n *Node) checkNoneIsNewer(a *backup.Archive, view *directory.View) error {
 	l := view.Loader
 	if n.OnlyMember() || l == nil || l.Backup == nil {

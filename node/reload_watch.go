@@ -111,10 +111,7 @@ func (n *Node) findLoadable(ctx context.Context, mustExist bool) (*directory.Bac
 	}
 	found := new(describeBackup(a))
 	if n.isOfPresentHistory(a, view) {
-		found.Indexes = []uint64{a.Index}
-		for _, position := range a.Positions() {
-			found.Indexes = append(found.Indexes, position[1])
-		}
+		found.Indexes = append([]uint64{a.Index}, shardIndexes(a)...)
 	}
 	return found, n.checkFits(a)
 }
@@ -148,6 +145,14 @@ func (n *Node) checkFits(a *backup.Archive) error {
 		return fmt.Errorf("%s has more people than fit into the memory of %s, which must load all shards: raise its memory.limit", a.Name, n.cfg.Name)
 	}
 	return nil
+}
+
+// shardIndexes returns, by shard, the log index up to which a has every entry.
+func shardIndexes(a *backup.Archive) (indexes []uint64) {
+	for _, position := range a.Positions() {
+		indexes = append(indexes, position[1])
+	}
+	return indexes
 }
 
 func describeBackup(a *backup.Archive) directory.Backup {

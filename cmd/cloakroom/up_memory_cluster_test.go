@@ -60,14 +60,16 @@ func (m *memoryMachines) found() {
 	}
 }
 
-// startAgain repeats the three commands, and accepts the loss.
-func (m *memoryMachines) startAgain() {
+// startAgain repeats the three commands. After a crash, it accepts the loss.
+func (m *memoryMachines) startAgain(crashed bool) {
 	for _, name := range []string{"n3", "n1", "n2"} {
 		m.enter(m.upCommand(name))
 	}
 	m.Ready(m.nodes["n1"])
 	m.Await(m.nodes["n1"], "The people were loaded")
-	m.enter(m.lines[7])
+	if crashed {
+		m.enter(m.lines[7])
+	}
 	m.Shell("cloakroom health --wait --nodes 3 --backups" + asOperator)
 }
 
@@ -91,7 +93,7 @@ func TestThreeMemoryOnlyNodesFollowTheirPage(t *testing.T) {
 	must(t, syscall.Kill(m.saver(m.nodes["n1"]), syscall.SIGSTOP)) // no backup has the erasure
 	m.Shell("cloakroom erase --yes " + erased + m.asPrivacy())
 	m.cutAllPower()
-	m.startAgain()
+	m.startAgain(true)
 	m.resolves(kept, "")
 	m.fails("cloakroom get "+erased, "")
 
@@ -99,7 +101,7 @@ func TestThreeMemoryOnlyNodesFollowTheirPage(t *testing.T) {
 	m.stop("n3", 0, "")
 	m.stop("n2", 0, "waits for a backup")
 	m.stop("n1", 0, "")
-	m.startAgain()
+	m.startAgain(false)
 	m.resolves(unsaved, "")
 	for _, u := range m.users {
 		u.wantNoRecords("ada@example.org", 4<<20)

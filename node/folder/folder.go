@@ -35,6 +35,7 @@ const (
 	countFile       = "count"
 	historyFile     = "history"
 	formerFile      = "former"
+	stoppedFile     = "stopped"
 	upgradeFile     = "upgrade.json"
 	lockFile        = "lock"
 	directoryDir    = "directory"
@@ -206,6 +207,9 @@ func (f *Folder) HistoryFile() string { return filepath.Join(f.dir, historyFile)
 
 // FormerFile returns the path of the list of former members whose leases have expired.
 func (f *Folder) FormerFile() string { return filepath.Join(f.dir, formerFile) }
+
+// StoppedFile returns the path of the record of the node's last orderly stop. It need not exist.
+func (f *Folder) StoppedFile() string { return filepath.Join(f.dir, stoppedFile) }
 
 // KeyringFile returns the path of the encrypted keyring. It need not exist.
 func (f *Folder) KeyringFile() string { return filepath.Join(f.dir, keyringFile) }

@@ -18,7 +18,7 @@ func ownPath(name string) bool {
 	}
 	switch len(parts) {
 	case 1:
-		own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, removedFile, sealFile, countFile, historyFile, formerFile, upgradeFile, lockFile, directoryDir, shardsDir, restoreDir, newKeysDir}
+		own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, removedFile, sealFile, countFile, historyFile, formerFile, stoppedFile, upgradeFile, lockFile, directoryDir, shardsDir, restoreDir, newKeysDir}
 		return slices.Contains(own, strings.TrimSuffix(parts[0], disk.TempSuffix))
 	case 2:
 		return parts[0] == restoreDir || strings.HasPrefix(parts[0], newKeysDir) || wal.IsFolderName(parts[1])

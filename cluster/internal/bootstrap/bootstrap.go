@@ -9,6 +9,7 @@
 //   - The [Recoverer] restarts groups that have lost their majority. An operator looks at the result of
 //     [Recoverer.Plan], and confirms it with [Recoverer.Recover]. The directory's leader calls
 //     [Recoverer.RestartLostShards] for the cases that need no operator.
+//   - The [StopRecorder] records where the replicas in memory end at an orderly stop, so that a load need report no loss.
 //
 // All are safe for concurrent use.
 package bootstrap
@@ -40,6 +41,7 @@ type Components struct {
 	Joiner       *Joiner
 	Recoverer    *Recoverer
 	DiskReporter *DiskReporter
+	StopRecorder *StopRecorder
 }
 
 // New returns the components. It starts none of their loops.
@@ -52,5 +54,7 @@ func New(cfg Config) (c Components) {
 	c.Recoverer = &Recoverer{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, dirClient: cfg.DirClient, replicas: cfg.Replicas,
 		directoryAnswers: cfg.DirectoryAnswers, opened: cfg.Local.Uptime(), directoryTasks: make(chan func() error)}
 	c.DiskReporter = &DiskReporter{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, dirClient: cfg.DirClient, replicas: cfg.Replicas}
+	c.StopRecorder = newStopRecorder(cfg)
+	c.Recoverer.stops = c.StopRecorder
 	return c
 }

@@ -25,6 +25,7 @@ type Recoverer struct {
 	dirClient        *dirclient.Client
 	replicas         *replicas.Manager
 	directoryAnswers func() bool
+	stops            *StopRecorder
 
 	opened         time.Duration     // Config.Uptime at the start of this incarnation
 	directoryTasks chan func() error // see runInDirectoryLoop

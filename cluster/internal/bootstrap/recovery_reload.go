@@ -68,11 +68,13 @@ func isLostInMemory(view *directory.View, s *directory.ShardInfo) bool {
 // Reload describes the backup from which lost shards restart.
 type Reload struct {
 	File     string
-	Began    int64 // in Unix milliseconds; the backup has every earlier write
-	Complete bool  // it has every write
+	Began    int64    // in Unix milliseconds; the backup has every earlier write
+	Complete bool     // it has every write
+	Indexes  []uint64 // by shard, the log index up to which it has every entry
 }
 
-// Reload restarts the [Recoverer.LostShards] from a backup, on this node. Each gets a loss, unless the backup is complete.
+// Reload restarts the [Recoverer.LostShards] from a backup, on this node. Each gets a loss, unless the backup is
+// complete, or the records of an orderly stop show that it has all writes of that shard.
 func (rc *Recoverer) Reload(ctx context.Context, from Reload) error {
 	view := rc.local.Directory() // the directory refuses to restart a shard that has changed since this view
 	lost := rc.lostShards(ctx, view)
@@ -81,11 +83,12 @@ func (rc *Recoverer) Reload(ctx context.Context, from Reload) error {
 		return err
 	}
 	p.Shards = slices.DeleteFunc(p.Shards, func(f Finding) bool { return !slices.Contains(lost, f.Shard) })
+	ends := rc.stops.collect(ctx, view)
 	return rc.reviveAll(p, view, func(cmd *directory.Command) error {
 		r := cmd.ReviveGroup
 		shard, _ := r.Group.Shard()
 		rc.setPeriod(r.Loss, &view.Shards[shard], from.Began)
-		if from.Complete {
+		if from.Complete || backupHasAll(view, &view.Shards[shard], ends, from.Indexes[shard]) {
 			r.Loss = nil // an earlier loss stays
 		}
 		return rc.dirClient.OrderWithTimeout(ctx, cmd)

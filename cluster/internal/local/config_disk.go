@@ -24,6 +24,9 @@ type Disk struct {
 	// format's version (1), a name, the epoch of its removal and its last incarnation. Without the file, the first barriers
 	// after each start wait for those leases again.
 	Former string
+	// Stopped is the file that says where the replicas in memory have ended at the last orderly stop. Without it, several
+	// nodes report a loss whenever they load a backup.
+	Stopped string
 	// Boot is the boot number of this start, from 1. It must be on disk already, and higher
 	// than that of every earlier start.
 	Boot uint64

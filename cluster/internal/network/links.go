@@ -193,7 +193,7 @@ func (mo *Monitor) TestLinks(ctx context.Context, rankAll bool) (ranks map[strin
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*local.PingTimeout)
 	defer cancel()
-	ranks = askAll(mo.local.Directory(), func(node string) (Rank, bool) {
+	ranks = AskAll(mo.local.Directory(), func(node string) (Rank, bool) {
 		tests := slices.Contains(toTest, node)
 		wanted := tests || rankAll
 		if !wanted || node == mo.local.Name || !tr.Alive(node) {

@@ -28,7 +28,7 @@ const catchUpTimeout = 500 * time.Millisecond
 // Checkups polls every node and every voter, except the nodes in skip.
 func (mo *Monitor) Checkups(ctx context.Context, skip ...string) map[string]*Checkup {
 	view := mo.local.Directory()
-	all := askAll(view, func(node string) (*Checkup, bool) {
+	all := AskAll(view, func(node string) (*Checkup, bool) {
 		if slices.Contains(skip, node) {
 			return nil, false
 		}

@@ -14,7 +14,7 @@ import (
 func (mo *Monitor) MemoryUsage(ctx context.Context, view *directory.View, alive map[string]bool) map[string]placement.Usage {
 	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
 	defer cancel()
-	return askAll(view, func(node string) (placement.Usage, bool) {
+	return AskAll(view, func(node string) (placement.Usage, bool) {
 		if !alive[node] {
 			return placement.Usage{}, false
 		}

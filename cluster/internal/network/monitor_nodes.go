@@ -62,7 +62,7 @@ func (mo *Monitor) warnings() []wire.Warning {
 func (mo *Monitor) States(ctx context.Context, skip ...string) map[string]State {
 	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
 	defer cancel()
-	return askAll(mo.local.Directory(), func(node string) (State, bool) {
+	return AskAll(mo.local.Directory(), func(node string) (State, bool) {
 		if slices.Contains(skip, node) {
 			return State{}, false
 		}

@@ -10,7 +10,7 @@ import (
 func (mo *Monitor) PlatformReports(ctx context.Context) map[string]local.PlatformReport {
 	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
 	defer cancel()
-	return askAll(mo.local.Directory(), func(node string) (local.PlatformReport, bool) {
+	return AskAll(mo.local.Directory(), func(node string) (local.PlatformReport, bool) {
 		report, err := mo.platforms.Ask(ctx, node, struct{}{})
 		return report, err == nil
 	})

@@ -119,7 +119,7 @@ func (mo *Monitor) CompareSpeed() {
 		return
 	}
 	view := mo.local.Directory()
-	answers := askAll(view, mo.speedOf)
+	answers := AskAll(view, mo.speedOf)
 	cluster := mo.Topology(view)
 	var nodes, quicker, steadier int
 	for _, node := range cluster.Nodes {

@@ -72,9 +72,9 @@ func (n *Network) ServeQuestion(ctx context.Context, body []byte) ([]byte, error
 	return json.Marshal(resp)
 }
 
-// askAll calls ask for all active nodes at once, and returns the answers by node name.
+// AskAll calls ask for all active nodes at once, and returns the answers by node name.
 // ask returns false for a node that does not answer, and must have a timeout.
-func askAll[T any](view *directory.View, ask func(node string) (T, bool)) map[string]T {
+func AskAll[T any](view *directory.View, ask func(node string) (T, bool)) map[string]T {
 	answers := make(map[string]T, len(view.Nodes))
 	var mu sync.Mutex
 	var asked sync.WaitGroup
