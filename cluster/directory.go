@@ -8,6 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
+	"cloakroom/internal/topology"
 )
 
 // LeasedView is an immutable view of the directory, together with its lease.
@@ -118,6 +119,26 @@ func (c *Cluster) orderIfMajority(ctx context.Context, what string, cmd *directo
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil
+}
+
+// HasMajority reports whether the directory has a majority, as far as this node can tell.
+func (c *Cluster) HasMajority() bool { return c.checkMajority() == nil }
+
+// MemoryShardsHaveMajority reports whether most voters of each shard in memory run, and still have their logs.
+func (c *Cluster) MemoryShardsHaveMajority() bool {
+	view := c.Directory()
+	for _, s := range view.Shards {
+		var votes topology.Quorum
+		for _, r := range s.Replicas {
+			node, _ := view.Node(r.Node)
+			runs := r.Node == c.local.Name || c.net.Tracker.IsAlive(&node)
+			votes.Add(r.State, runs && view.LogSurvives(&r))
+		}
+		if s.OnlyInMemory() && !votes.Majority() {
+			return false
+		}
+	}
+	return true
 }
 
 // checkMajority returns an error while the directory has no majority. A command would then wait in

@@ -40,6 +40,9 @@ func (n *Node) watchBackups(ctx context.Context) {
 		case view.Restoring() || now < nextLoad:
 		case !n.isLoader(view):
 			err = n.resignAsLoader(ctx, view)
+		case n.cluster.HasStrandedShards(ctx):
+			err = n.reviveStranded(ctx)
+			nextCheck = 0
 		case len(n.cluster.LostShards(ctx)) > 0:
 			err = n.reloadAndReport(ctx)
 			nextCheck = 0

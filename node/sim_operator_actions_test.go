@@ -187,6 +187,9 @@ func (o *obedientOperator) healthAt(m *siteMachine, nodes uint) (messages []mess
 		o.checks.checkAdvice(result.Cluster, result.Report)
 		o.readNodeList(result.Cluster.List)
 	}
+	if result.Cluster != nil {
+		o.checks.checkSteps(result.Cluster, result.Report)
+	}
 	if len(result.Report.Problems) == 0 && o.whenWell != nil {
 		o.whenWell(m)
 	}

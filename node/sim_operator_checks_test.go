@@ -86,6 +86,20 @@ func (c *lossChecks) checkAdvice(status *health.Cluster, report health.Report) {
 	}
 }
 
+// checkSteps fails if a problem advises an admission that nobody can decide, or the start of a node that is no member.
+func (c *lossChecks) checkSteps(status *health.Cluster, report health.Report) {
+	for _, f := range report.Problems {
+		if f.Is(healthcode.NodeWaits) && strings.Contains(f.Action, "nodes admit") && !status.Directory.Majority {
+			c.failOnce("the directory has no majority, and health says: %s", f)
+		}
+		for _, m := range c.named(advisedStart.FindString(f.Action)) {
+			if !slices.ContainsFunc(status.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == m.name }) {
+				c.failOnce("%s is no member, and health says: %s", m, f)
+			}
+		}
+	}
+}
+
 // votingMembers returns the members that have a vote in a shard.
 func votingMembers(status *health.Cluster, shard sysapi.ShardStatus) (names []string) {
 	for _, replica := range shard.Members {

@@ -14,6 +14,11 @@ const (
 
 // memoryWays is the advice of a cluster that loads its people from backups. The backups are never lost for good.
 var memoryWays = []way{
+	{"keep the nodes running, because their memory may have the only copy", nil},
+	{"start any node that is down", startMembers},
+	{"if this lasts for a minute while all nodes run, see `cloakroom recover --help`", nil}, // it must not last
+	{"custodians must run `cloakroom unseal` at …", unsealNamed},
+
 	{"start …, or repair the network", startAdvised},
 	{"start …, and unseal it if it asks", startIt}, // a sealed node has a finding of its own
 	{"for a node that is gone for good, run `cloakroom nodes remove NAME --dead`, …", removeAbsent},
@@ -45,6 +50,10 @@ func (o *obedientOperator) toStart(m message) []*siteMachine {
 }
 
 func startAdvised(o *obedientOperator, m message) func() { return o.startAny(o.toStart(m)...) }
+
+func unsealNamed(o *obedientOperator, m message) func() {
+	return func() { o.unseal(o.named(m.Action)[0]) }
+}
 
 func removeAbsent(o *obedientOperator, m message) func() {
 	absent := o.toStart(m)

@@ -22,13 +22,15 @@ const (
 // siteBackups is a folder of backups that outlives every machine.
 type siteBackups struct {
 	backupDisk
-	underUp   bool      // the job ends before its node, which can then save by itself
-	mountable time.Time // from when the operator can mount a disk that is away
+	underUp   bool          // the job ends before its node, which can then save by itself
+	none      bool          // no node saves or loads backups
+	window    time.Duration // if set, the hand-over window; the first node then has the shares
+	mountable time.Time     // from when the operator can mount a disk that is away
 
 	loads []backupLoad // guarded by mu
 }
 
-// backupLoad is a moment at which a node began to load shards.
+// backupLoad is a moment at which a node began to load shards, or a shard continued from a copy.
 type backupLoad struct {
 	at     time.Time
 	newest time.Time // when the newest backup in the folder began
@@ -47,16 +49,35 @@ func (b *siteBackups) configure(cfg *node.Config) {
 }
 
 func (b *siteBackups) noteLoad() {
+	load := backupLoad{time.Now(), b.newest()}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.loads = append(b.loads, backupLoad{time.Now(), time.UnixMilli(b.backups[len(b.backups)-1].Created)})
+	b.loads = append(b.loads, load)
 }
 
-// mayLack reports whether a backup that may lack a person has been loaded since they were last seen.
+// Write reads the nodes' logs, to learn when a shard continues from a copy.
+func (b *siteBackups) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("continues from the newest one")) {
+		b.noteLoad()
+	}
+	return len(line), nil
+}
+
+// mayLack reports whether a backup that may lack a person was the newest when a shard restarted, after they were last seen.
 func (b *siteBackups) mayLack(person *ackedPerson) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.ContainsFunc(b.loads, func(l backupLoad) bool { return l.at.After(person.seen) && !l.newest.After(person.acked) })
+	return b.none || slices.ContainsFunc(b.loads, func(l backupLoad) bool { return l.at.After(person.seen) && !l.newest.After(person.acked) })
+}
+
+// newest returns when the newest backup began, or the zero time.
+func (b *siteBackups) newest() time.Time {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.backups) == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(b.backups[len(b.backups)-1].Created)
 }
 
 func (b *siteBackups) isAway() bool {

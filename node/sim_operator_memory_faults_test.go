@@ -59,6 +59,14 @@ func (f *memoryOutages) mix() {
 	}
 }
 
+// rotateKeys begins a key rotation, unless the cluster refuses one now.
+func (f *memoryOutages) rotateKeys() {
+	f.operator.command("keys rotate", func(ctx context.Context) error {
+		_, err := f.loader().probe.Operator.RotateKeys(ctx)
+		return err
+	})
+}
+
 // loader returns a member that loads backups, or else any member.
 func (f *memoryOutages) loader() *siteMachine {
 	members := f.operator.members()

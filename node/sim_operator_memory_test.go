@@ -12,6 +12,7 @@ import (
 //	sim_operator_memory_faults_test.go   crashes, power cuts, stops in order, and a disk that is away
 //	sim_operator_memory_advice_test.go   the advice that only such a cluster gives
 //	sim_operator_memory_checks_test.go   what such a cluster promises
+//	sim_operator_memory_restarts_test.go faults after which the names must return without the operator
 
 const memorySeeds = 5
 
@@ -40,6 +41,30 @@ func stopAndRepair(t *testing.T, seed uint64) *obedientOperator {
 	s.pass(backupInterval + time.Second)
 	for _, outage := range planMemoryOutages(o, checks) {
 		outage()
+		o.repair()
+		checks.checkRepaired()
+	}
+	return o
+}
+
+func TestFollowingTheAdviceIsNotNeededForNamesToReturnAfterRestarts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: restarts the nodes of a cluster for each seed")
+	}
+	runSeeds(t, restartSeeds, []string{didAcceptLoss, didUnseal}, restartUnattended)
+}
+
+// restartUnattended runs one seed, and returns its operator, who acts only after the names have returned.
+func restartUnattended(t *testing.T, seed uint64) *obedientOperator {
+	s := newSite(t, seed, 3, &siteBackups{underUp: true, none: seed%restartSeeds == 0, window: shortWindow})
+	app := startApplication(s)
+	checks := &memoryChecks{lossChecks: &lossChecks{site: s, app: app}}
+	o := newObedientOperator(s, app, checks.lossChecks)
+	o.hesitation = 0
+	o.formCluster()
+	s.pass(backupInterval + time.Second)
+	for _, restart := range planRestarts(o, checks) {
+		restart()
 		o.repair()
 		checks.checkRepaired()
 	}

@@ -69,6 +69,7 @@ type siteMachine struct {
 	offSince  time.Time // zero while it has power
 	neverBack bool      // it has lost its power for good, which the operator cannot know
 	loads     bool      // its configuration has recovery.backups
+	shares    []string  // its share files
 	token     []byte    // the join token file
 	run       *siteRun  // the latest since the power came; may be nil
 	resume    func()    // ends a stall; nil without one
@@ -114,13 +115,27 @@ func newSite(t *testing.T, seed uint64, size int, backups *siteBackups) *site {
 	cfg.Settings.RecoveryMode, cfg.Settings.DeadAfterSec = "continuous", 10
 	if backups != nil {
 		cfg.Settings.RecoveryMode = "none"
-		first.loads = true
+		cfg.Settings.HandoverSec = uint32(backups.window.Seconds())
+		first.loads = !backups.none
 	}
 	s.made = mustInit(t, cfg)
+	if backups != nil && backups.window > 0 {
+		first.shares = s.writeShares()
+	}
 	s.start(first)
 	await(t, "the first node is ready", first.ready)
 	s.must(first.run.node.Declare(t.Context(), nil, devConfig().Principals))
 	return s
+}
+
+// writeShares returns files with enough shares for an unseal.
+func (s *site) writeShares() (files []string) {
+	for _, share := range s.made.Shares[:2] {
+		file := filepath.Join(s.t.TempDir(), "share")
+		s.must(os.WriteFile(file, []byte(secretText(share)), 0o600))
+		files = append(files, file)
+	}
+	return files
 }
 
 func (s *site) must(err error) {
@@ -243,9 +258,14 @@ func (s *site) start(m *siteMachine) {
 	}
 	m.starts = append(m.starts, time.Now())
 	cfg.AuditFile = m.auditFile
+	cfg.ShareFiles = m.shares
 	cfg.RemovalDelay = siteRemovalDelay
 	cfg.Uptime = func() time.Duration { return time.Hour + time.Since(s.began) }
-	cfg.Logger = slog.New(slog.NewTextHandler(&s.logs, nil)).With("on", m.name)
+	var logs io.Writer = &s.logs
+	if s.backups != nil {
+		logs = io.MultiWriter(logs, s.backups)
+	}
+	cfg.Logger = slog.New(slog.NewTextHandler(logs, nil)).With("on", m.name)
 	if m.loads {
 		s.backups.configure(&cfg)
 	}

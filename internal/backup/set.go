@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/snapshot"
 )
 
 // Compare orders two backups of one cluster by the age of their directories, the older first.
@@ -57,6 +58,14 @@ func (a *Archive) lacksPeopleOf(older *Archive) bool {
 func (a *Archive) Positions() (list [][2]uint64) {
 	for _, s := range a.shards {
 		list = append(list, [2]uint64{uint64(s.Generation), s.Index})
+	}
+	return list
+}
+
+// Origins returns where the snapshot of each shard was taken.
+func (a *Archive) Origins() (list []snapshot.Origin) {
+	for _, s := range a.shards {
+		list = append(list, s.Origin)
 	}
 	return list
 }

@@ -144,7 +144,8 @@ var table = [count]row{
 		"**Keep the node running**, because its memory may hold the last copy. Follow [A disk has failed](../operate/recovery-disk.md)."},
 	ShardStopped: {"shard-stopped", problem, lostData,
 		"Most replicas of a shard are lost, or their nodes were removed, so its people are unavailable.",
-		"[Join the removed nodes again](../operate/recovery-shard.md) with their folders, if the finding names any. Otherwise run `recover`, which continues from the newest copy that is left."},
+		"[Join the removed nodes again](../operate/recovery-shard.md) with their folders, if the finding names any. Otherwise run `recover`, which continues from the newest copy that is left. " +
+			"A memory-only cluster does that by itself once all nodes run, so **keep its nodes running**."},
 	AwaitsBackup: {"awaits-backup", problem, lostData,
 		"Shards were only in memory, and no running node has them. They answer nothing until the node with `recovery.backups` has loaded them.",
 		"**Keep the backups**, which may be the only copy. [Start the nodes, or mount the folder](../operate/recovery-memory-only.md) that the finding names."},

@@ -67,6 +67,9 @@ type Public struct {
 // KeptOut is the kind of a [Public.WaitsFor] that repeats [Public.Advice].
 const KeptOut = "kept-out"
 
+// NoAdmission is the kind of a [Public.WaitsFor] whose node needs an unseal, because too few nodes run to admit it.
+const NoAdmission = "no-admission"
+
 // LevelHeader is the newest cluster level that the sender's program knows. A node sends it in the answer to /readyz, and
 // the Go client with each [SavedBackup].
 const LevelHeader = "Cloakroom-Level"

@@ -30,6 +30,7 @@ type Recoverer struct {
 	opened         time.Duration     // Config.Uptime at the start of this incarnation
 	directoryTasks chan func() error // see runInDirectoryLoop
 	refounded      atomic.Uint64     // number of shards that this node has restarted empty
+	stranded       strandedClock
 
 	// For recoverStuckRemovals: the tick of its last check and, for each shard that was stuck then, the directory epoch of the
 	// shard's last change.

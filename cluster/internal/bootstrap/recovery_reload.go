@@ -7,6 +7,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/replicas"
 )
 
 // LostHere reports whether every shard had replicas only in the memory of an earlier incarnation of this node.
@@ -26,10 +27,14 @@ func (rc *Recoverer) LostShards(ctx context.Context) []cloakroom.ShardID {
 }
 
 func (rc *Recoverer) lostShards(ctx context.Context, view *directory.View) (lost []cloakroom.ShardID) {
+	lost = rc.strandedWithoutCopy(ctx, view)
 	ctx, cancel := context.WithTimeout(ctx, local.ProbeTimeout)
 	defer cancel()
 	for i := range view.Shards {
 		s := &view.Shards[i]
+		if slices.Contains(lost, s.ID) {
+			continue
+		}
 		if isLostInMemory(view, s) && rc.removedLeaseLeft(view, s) <= 0 && !rc.mayHaveCopy(ctx, view, directory.ShardGroup(s.ID)) {
 			lost = append(lost, s.ID)
 		}
@@ -73,14 +78,19 @@ type Reload struct {
 	Indexes  []uint64 // by shard, the log index up to which it has every entry
 }
 
-// Reload restarts the [Recoverer.LostShards] from a backup, on this node. Each gets a loss, unless the backup is
-// complete, or the records of an orderly stop show that it has all writes of that shard.
+// Reload restarts the [Recoverer.LostShards] from a backup, on this node, and also the stranded shards whose copies are older.
+// Each gets a loss, unless the backup is complete, or the records of an orderly stop show that it has all writes of that shard.
 func (rc *Recoverer) Reload(ctx context.Context, from Reload) error {
 	view := rc.local.Directory() // the directory refuses to restart a shard that has changed since this view
 	lost := rc.lostShards(ctx, view)
 	p := &Plan{dirState: rc.groups.DirState()}
 	if err := rc.planRestore(p, from.File, 0); err != nil {
 		return err
+	}
+	for _, f := range rc.strandedShards(ctx, view) {
+		if replicas.Newer(&p.Shards[f.Shard].Copy, &f.Copy) {
+			lost = append(lost, f.Shard)
+		}
 	}
 	p.Shards = slices.DeleteFunc(p.Shards, func(f Finding) bool { return !slices.Contains(lost, f.Shard) })
 	ends := rc.stops.collect(ctx, view)

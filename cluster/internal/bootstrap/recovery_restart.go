@@ -16,7 +16,7 @@ import (
 // RestartLostShards restarts a shard empty if all its voters were in memory and their incarnations
 // have ended, so that its data is certainly gone. It runs only on the directory's leader. It does
 // nothing while a voter may still run, because a partition must not destroy data that a majority
-// has. A shard on disk, or with any other copy, waits for an operator, who can recover it from that copy.
+// has. A shard in memory with a copy continues from that, and one on disk waits for an operator.
 // It reports whether it restarted a shard, after which another may be due.
 func (rc *Recoverer) RestartLostShards(ctx context.Context) bool {
 	m, term := rc.groups.Dir.Lead()
@@ -31,14 +31,24 @@ func (rc *Recoverer) RestartLostShards(ctx context.Context) bool {
 		return false
 	}
 	rc.recoverStuckRemovals(ctx, view)
-	if view.Restoring() || view.LoadsBackups() {
+	if view.Restoring() {
 		return false // a backup has these shards
 	}
+	if !view.LoaderIsMember() { // a loader does this itself, since it can compare the copies with its backups
+		if _, err := rc.ContinueFromCopies(ctx, nil); err != nil {
+			rc.groups.LogFailure(rc.groups.Dir, "cannot restart a shard from its newest copy", err)
+		}
+	}
+	if view.LoadsBackups() {
+		return false
+	}
+	empty := rc.strandedWithoutCopy(ctx, view)
 	asking, cancel := context.WithTimeout(ctx, local.ProbeTimeout) // for all shards together, since this blocks the directory's loop
 	defer cancel()
 	for i := range view.Shards {
 		g := directory.ShardGroup(view.Shards[i].ID)
-		if !isLostInMemory(view, &view.Shards[i]) || rc.MayServe(m, term, view, g) || rc.mayHaveCopy(asking, view, g) {
+		lost := isLostInMemory(view, &view.Shards[i]) && !rc.MayServe(m, term, view, g) && !rc.mayHaveCopy(asking, view, g)
+		if !lost && !slices.Contains(empty, view.Shards[i].ID) {
 			continue
 		}
 		if rc.mayGetLoader(asking, view) {

@@ -67,8 +67,14 @@ func (rc *Recoverer) planRestore(p *Plan, file string, generation uint32) error 
 			return fmt.Errorf("shard %d in %s: %w", s.ID, file, err)
 		}
 		part.Close()
-		p.Shards = append(p.Shards, Finding{Shard: s.ID, Node: rc.local.Name, Backup: file, Had: subjectsBeforeLoss(p.dirState, s),
-			Copy: wire.CopyReply{Replica: replicas.BackupFile, Generation: max(part.Generation, generation), Subjects: int64(part.Subjects)}})
+		saved := wire.CopyReply{
+			Replica:    replicas.BackupFile,
+			Generation: max(part.Generation, generation),
+			Term:       part.Term,
+			Index:      part.Index,
+			Subjects:   int64(part.Subjects),
+		}
+		p.Shards = append(p.Shards, Finding{Shard: s.ID, Node: rc.local.Name, Backup: file, Had: subjectsBeforeLoss(p.dirState, s), Copy: saved})
 	}
 	return nil
 }

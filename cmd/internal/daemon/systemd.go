@@ -95,6 +95,9 @@ func (s *server) state() string {
 	case node.Sealed:
 		return "Sealed: waits for the keys from another node. If all nodes have stopped, custodians run: cloakroom unseal"
 	case node.Pending:
+		if s.node.NeedsUnseal() {
+			return "Sealed: too few nodes run to admit it. At this node, custodians run: cloakroom unseal"
+		}
 		return fmt.Sprintf("Waits for admission. At another node, a custodian runs: cloakroom nodes admit %s %s", s.node.Name(), s.node.Fingerprint())
 	case node.Removed:
 		return "Removed from the cluster: needs a new join token"

@@ -60,7 +60,10 @@ func (c *Cluster) judgeLosses(r *Report) {
 			lost.add(l.Shard)
 		}
 	}
-	if stopped.some() {
+	if stopped.some() && c.revivesItself() {
+		text := "most replicas of " + stopped.String() + " are lost, and the cluster continues from the newest copy once all nodes run"
+		r.addFinding(healthcode.ShardStopped, "", text, awaitRevival)
+	} else if stopped.some() {
 		text := "the majority of " + stopped.String() + " is lost for good"
 		if a := c.assess(""); len(a.Start)+len(a.Rejoin) > 0 {
 			text = "the majority of " + stopped.String() + " is lost without " + joinNames(slices.Concat(a.Start, a.Rejoin))
@@ -75,6 +78,12 @@ func (c *Cluster) judgeLosses(r *Report) {
 		r.addFinding(healthcode.Loss, "", lost.String()+" may have lost "+what+c.oldCopies()+refusedMeanwhile, LossAdvice(c.Losses))
 	}
 }
+
+// revivesItself reports whether stopped shards restart without an operator.
+func (c *Cluster) revivesItself() bool { return c.Recovery == "none" && !c.belowFloor() }
+
+const awaitRevival = "keep the nodes running, because their memory may have the only copy; start any node that is down; " +
+	"if this lasts for a minute while all nodes run, see `cloakroom recover --help`"
 
 const refusedMeanwhile = "; meanwhile, unknown ids, new logins and every sign-up with a unique value get 503"
 
@@ -122,6 +131,9 @@ func (c *Cluster) refusesForLoss(refusal string) bool {
 func (c *Cluster) StoppedShardsAdvice() string {
 	if c.Loader != nil && len(c.Loader.Waiting) > 0 {
 		return c.waitingAdvice()
+	}
+	if c.revivesItself() {
+		return awaitRevival
 	}
 	return c.recoveryAdvice()
 }

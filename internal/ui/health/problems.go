@@ -30,7 +30,7 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus, needed bool) {
 	case listed.AsksFrom != "":
 		r.addFinding(healthcode.KeptOut, name, name+" is registered at "+listed.Address+" and asks for the keys from a new address",
 			c.setAddressPrompt(listed.MoveNeeds)+" `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
-	case listed.Waits:
+	case listed.Waits && c.Directory.Majority: // an admission needs it
 		r.addWaiting(name)
 	case reported.OldProgram != "":
 		c.addOldProgram(r, name)

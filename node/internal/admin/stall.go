@@ -75,6 +75,12 @@ func (m *Monitor) waitsForKeys(peers []contact) *sysapi.Warning {
 	switch {
 	case m.cfg.Book.OnlyMember():
 		why = "it is the only node"
+	case m.cfg.Taker.NeedsUnseal():
+		return &sysapi.Warning{
+			Kind:   sysapi.NoAdmission,
+			Text:   "it was down for longer than cluster.handover_window, and the nodes that have the keys are too few to admit it",
+			Action: "custodians must run `cloakroom unseal` at " + m.cfg.Name,
+		}
 	case slices.ContainsFunc(peers, func(c contact) bool { return c.HasKeys }) && m.cfg.Stage.Get() == stage.Pending:
 		return &sysapi.Warning{Kind: "admission", Text: "it waits for a custodian, because it is new or was down for longer than cluster.handover_window", Action: "run `cloakroom nodes admit " + m.cfg.Name + " FINGERPRINT` at another node, with the fingerprint from the log of " + m.cfg.Name}
 	case len(peers) > 0 && !slices.ContainsFunc(peers, func(c contact) bool { return c.err == nil }):

@@ -37,6 +37,7 @@ type Giver struct {
 	members  *membership.List
 	book     *membership.AddressBook
 	sealer   *seal.Sealer
+	unsealer *seal.Unsealer
 	refusals refusalLog
 	restarts sync.Map // :: node → the restart after which its name has not led to it at once
 	undialed sync.Map // :: node → the uptime at which it last asked for the keys, and nothing answered at its address
@@ -58,7 +59,7 @@ func New(cfg Config) (*Taker, *Giver) {
 	m := cfg.Membership
 	return &Taker{node: cfg.Node, keys: cfg.Keys, book: m.Book, certs: m.Certs, joiner: m.JoinClient, sealer: cfg.Sealer, unsealer: cfg.Unsealer,
 			mayLeaveLoopback: cfg.MayLeaveLoopback},
-		&Giver{node: cfg.Node, keys: cfg.Keys, book: m.Book, members: m.List, sealer: cfg.Sealer}
+		&Giver{node: cfg.Node, keys: cfg.Keys, book: m.Book, members: m.List, sealer: cfg.Sealer, unsealer: cfg.Unsealer}
 }
 
 // Serve answers a starting node's request for the keys. It decides, writes the audit entry, and
@@ -161,10 +162,23 @@ func (g *Giver) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.Ke
 	if verdict, text := g.dialBack(ctx, from, &info); verdict != wire.Granted {
 		return verdict, text
 	}
-	if g.admittedOrRecent(&info) {
+	switch {
+	case g.admittedOrRecent(&info), g.reopensWindow():
 		return wire.Granted, ""
+	case !g.node.Cluster.HasMajority():
+		return wire.Unadmitted, unsealText
 	}
 	return wire.Unadmitted, admitText(&info)
+}
+
+// unsealText replaces the instruction for admitting a node while no admission can be decided.
+const unsealText = "the running nodes are no majority, and so cannot admit it: custodians must run `cloakroom unseal` at the node that waits"
+
+// reopensWindow reports whether a member gets the keys however long it was down. This node could unseal itself again, which
+// opens the hand-over window, but a restart would cost the people in its memory.
+func (g *Giver) reopensWindow() bool {
+	hasMajority := g.node.Cluster.HasMajority() && g.node.Cluster.MemoryShardsHaveMajority()
+	return !hasMajority && g.unsealer.CanUnsealItself()
 }
 
 // checkProgram keeps the keys from a node whose program is too old to start in this cluster.

@@ -33,8 +33,9 @@ type Taker struct {
 
 	mayLeaveLoopback bool
 
-	refusal  atomic.Pointer[membership.Refusal] // why another node makes this one wait
-	rejoined bool                               // the node has used its join token after a removal
+	refusal     atomic.Pointer[membership.Refusal] // why another node makes this one wait
+	needsUnseal atomic.Bool
+	rejoined    bool // the node has used its join token after a removal
 }
 
 // AwaitKeys waits until another node hands the keys over or this node is unsealed. byCustodians reports
@@ -127,6 +128,9 @@ func (t *Taker) Advice() string {
 	return ""
 }
 
+// NeedsUnseal reports whether this node was down for too long, and the nodes that have the keys are too few to admit it.
+func (t *Taker) NeedsUnseal() bool { return t.needsUnseal.Load() }
+
 // askForKeys asks each of the other nodes once for the keys. It returns nil, nil if none gives them now,
 // and an error if asking again cannot help.
 func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
@@ -151,6 +155,7 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 	}
 	round := sortRefusals(givers, others, refusals)
 	t.refusal.Store(round.explained)
+	t.needsUnseal.Store(round.pending != nil && round.pending.Text == unsealText)
 	switch {
 	case round.final != nil && round.final.Verdict == wire.UnknownNode:
 		return nil, t.handleRemoval(ctx, round.final)

@@ -22,6 +22,7 @@ type ownShares struct {
 	set    string     // fingerprint of the shares that they were checked against
 	stale  int        // files and commands whose shares are not, or no longer, those of the keyring file
 	used   bool       // they have taken part in the unseal
+	valid  bool       // they were enough for an unseal when they were wiped
 	failed bool       // the node cannot unseal itself with them, and the log says why
 }
 
@@ -127,8 +128,17 @@ func (u *Unsealer) WipeShares() {
 		u.stopCommands()
 	}
 	if u.own.needed > 0 {
+		u.own.valid = u.own.valid || u.own.enough()
 		u.own.wipe()
 	}
+}
+
+// CanUnsealItself reports whether this run has seen enough valid shares of its own, and no rekey has replaced them since.
+// A share command that has not run does not count.
+func (u *Unsealer) CanUnsealItself() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.own.valid && u.ownCount()-u.own.stale >= u.own.needed
 }
 
 // OwnShares returns how many share files and commands the node has, and how many shares an unseal takes.

@@ -293,7 +293,7 @@ func publicRows(status *client.Public) (rows [][]string) {
 	if w := status.WaitsFor; w != nil && w.Kind != "admission" {
 		rows = append(rows, []string{"waits", cli.Printable(w.Text + ": " + w.Action)})
 	}
-	if status.Stage == "pending" {
+	if w := status.WaitsFor; status.Stage == "pending" && (w == nil || w.Kind != sysapi.NoAdmission) {
 		rows = append(rows, []string{"waits for", fmt.Sprintf("a custodian to run this against another node: cloakroom nodes admit %s %s", status.Node, status.Fingerprint)})
 	}
 	if status.Stage == "starting" && status.Advice == "" && status.WaitsFor == nil {
