@@ -300,10 +300,7 @@ func TestAShardInMemoryDoesNotRestartEmptyBesideAReadReplica(t *testing.T) {
 			w.kill(name)
 		}
 		w.startAll(voters...)
-		advance(35 * time.Second)
-		if plan := w.recover("n1", Recovery{}); len(plan.Shards) != 1 || plan.Shards[0].Node != "n4" {
-			t.Fatalf("got %+v", plan)
-		}
+		w.awaitOwnRecovery("n1", 2)
 		w.acceptLoss("n1")
 		w.check("n2")
 	})
@@ -319,22 +316,15 @@ func TestAShardInMemoryDoesNotRestartEmptyBesideAReadReplicaThatIsBeingPromoted(
 		voters := []string{"n1", "n2", "n3"}
 		w.kill("n2")
 		w.kill("n3")
-		w.startAll("n2", "n3") // the shard has no leader now, who could give n4 the vote
+		w.start("n2") // the shard has no leader now, who could give n4 the vote
 		w.await("placement promotes the read replica", func() (bool, string) {
 			_, r, _ := w.node("n1").Directory().Replica(id)
 			return r.State == directory.Preparing, fmt.Sprint(r)
 		})
-		for _, name := range voters {
-			w.kill(name)
-		}
+		w.kill("n1")
+		w.kill("n2")
 		w.startAll(voters...)
-		advance(35 * time.Second)
-		if s := w.node("n1").Directory().Shards[0]; s.Generation != 1 {
-			t.Fatalf("the shard has restarted: %+v", s)
-		}
-		if plan := w.recover("n1", Recovery{}); len(plan.Shards) != 1 || plan.Shards[0].Node != "n4" {
-			t.Fatalf("got %+v", plan)
-		}
+		w.awaitOwnRecovery("n1", 2)
 		w.acceptLoss("n1")
 		w.check("n2")
 	})

@@ -51,6 +51,15 @@ func TestAClusterIsRecoveredFromOneSurvivingNode(t *testing.T) {
 func TestAShardGoesOnFromItsLastCopy(t *testing.T) {
 	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		w.twoLoseTheShard("n2", "n3")
+		if w.node("n1").Directory().KeepsShardsInMemory() {
+			w.awaitOwnRecovery("n2", 2)
+			if losses := w.node("n2").Losses(); len(losses) != 1 || losses[0].Had != 9 || losses[0].Kept != 9 || losses[0].From == 0 {
+				t.Errorf("losses: %+v", losses)
+			}
+			w.check("n3")
+			w.awaitTolerance(1)
+			return
+		}
 		if losses := w.node("n2").Losses(); len(losses) != 1 || !losses[0].Stopped || losses[0].Had != 9 {
 			t.Errorf("losses: %+v", losses)
 		}
@@ -140,6 +149,14 @@ func (w *recoveryCluster) twoLoseTheShard(names ...string) {
 		w.must(w.cellar.disks[name].RemoveAll("/shards"))
 	}
 	w.startAll(names...)
+}
+
+// awaitOwnRecovery waits until the shard has its state in a generation that no operator has begun.
+func (w *recoveryCluster) awaitOwnRecovery(at string, generation uint32) {
+	w.await("the shard continues by itself", func() (bool, string) {
+		s := w.node(at).Directory().Shards[0]
+		return s.Generation == generation && s.Seed == nil && w.node(at).CanServe(), fmt.Sprint(s)
+	})
 }
 
 func TestOnlyAShardInMemoryBeginsAnewByItself(t *testing.T) {
@@ -403,8 +420,13 @@ func (w *recoveryCluster) randomLoss(rng *rand.Rand, onDisk bool) {
 		w.lose(others...)
 		w.recover(at, without(others...))
 	case 1:
+		generation := w.node(at).Directory().Shards[0].Generation
 		w.twoLoseTheShard(others...)
-		w.recover(others[0], without())
+		if onDisk {
+			w.recover(others[0], without())
+		} else {
+			w.awaitOwnRecovery(others[0], generation+1)
+		}
 	case 2: // no copy
 		w.loseShards(names...)
 		clear(w.living)

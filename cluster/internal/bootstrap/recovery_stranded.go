@@ -57,7 +57,7 @@ func (rc *Recoverer) strandedShards(ctx context.Context, view *directory.View) (
 	for i := range view.Shards {
 		s := &view.Shards[i]
 		age := rc.stranded.observe(s, rc.isStranded(view, s), rc.local.Uptime())
-		if age < strandedLeases*rc.local.LeaseLength() || rc.removedLeaseLeft(view, s) > 0 {
+		if age < rc.strandedWait(view, s) || rc.removedLeaseLeft(view, s) > 0 {
 			continue
 		}
 		if f, ok := rc.surveyStranded(ctx, view, s); ok {
@@ -65,6 +65,15 @@ func (rc *Recoverer) strandedShards(ctx context.Context, view *directory.View) (
 		}
 	}
 	return found
+}
+
+// strandedWait returns how long s must have been stranded before it restarts.
+func (rc *Recoverer) strandedWait(view *directory.View, s *directory.ShardInfo) time.Duration {
+	leases := strandedLeases * rc.local.LeaseLength()
+	if all, living := votesOf(view, s); len(living) > all/2 {
+		return leases + 3*stuckTicks*local.TickInterval // recoverStuckRemovals comes first, because it loses nothing
+	}
+	return leases
 }
 
 // strandedWithoutCopy lists the stranded shards whose remaining replicas have turned out to be empty.
