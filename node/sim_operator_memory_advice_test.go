@@ -17,7 +17,7 @@ var memoryWays = []way{
 	{"keep the nodes running, because their memory may have the only copy", nil},
 	{"start any node that is down", startMembers},
 	{"if this lasts for a minute while all nodes run, see `cloakroom recover --help`", nil}, // it must not last
-	{"custodians must run `cloakroom unseal` at …", unsealNamed},
+	{"let custodians give their shares to …, with `cloakroom unseal`", unsealNamed},
 
 	{"start …, or repair the network", startAdvised},
 	{"start …, and unseal it if it asks", startIt}, // a sealed node has a finding of its own

@@ -100,8 +100,12 @@ func (f restarts) crashTwoBesideSilentCopy() {
 	f.crash(f.machines[:2]...)
 	f.stall(f.machines[2])
 	f.restart(0, f.machines[:2]...)
-	f.pass(20 * time.Second)
-	f.machines[2].endStall()
+	f.pass(15 * time.Second)
+	if f.backups.none {
+		f.followAt(f.machines[0], "start any node that is down", f.machines[2].endStall)
+	} else {
+		f.followAt(f.machines[0], "which gives up the writes that only its memory has", f.machines[2].endStall)
+	}
 	f.awaitNames(written)
 }
 
@@ -172,13 +176,21 @@ func (f restarts) outlastWindowWithoutShares() {
 		if slices.ContainsFunc(said, func(m message) bool { return strings.Contains(m.Action, "nodes admit") }) {
 			f.checks.failOnce("%s advises an admission without a majority", m)
 		}
-		if m == second {
-			f.operator.followFirst(said)
-		}
 	}
+	f.followAt(second, "let custodians give their shares to", func() { f.operator.unseal(second) })
 	f.await(second.name+" has the keys", func() bool { return !f.operator.isSealed(second) })
 	f.restart(0, first)
 	f.awaitNames(f.backups.newest())
+}
+
+// followAt waits until health at a machine gives some advice, and then acts.
+func (f restarts) followAt(m *siteMachine, advice string, act func()) {
+	f.await(m.name+" advises: "+advice, func() bool {
+		f.pass(operatorPause)
+		said, _ := f.operator.healthAt(m, 0)
+		return slices.ContainsFunc(said, func(m message) bool { return strings.Contains(m.Action, advice) })
+	})
+	act()
 }
 
 // await lets time pass in small steps until a condition is met.

@@ -79,7 +79,7 @@ func (m *Monitor) waitsForKeys(peers []contact) *sysapi.Warning {
 		return &sysapi.Warning{
 			Kind:   sysapi.NoAdmission,
 			Text:   "it was down for longer than cluster.handover_window, and the nodes that have the keys are too few to admit it",
-			Action: "custodians must run `cloakroom unseal` at " + m.cfg.Name,
+			Action: "let custodians give their shares to " + m.cfg.Name + ", with `cloakroom unseal`",
 		}
 	case slices.ContainsFunc(peers, func(c contact) bool { return c.HasKeys }) && m.cfg.Stage.Get() == stage.Pending:
 		return &sysapi.Warning{Kind: "admission", Text: "it waits for a custodian, because it is new or was down for longer than cluster.handover_window", Action: "run `cloakroom nodes admit " + m.cfg.Name + " FINGERPRINT` at another node, with the fingerprint from the log of " + m.cfg.Name}
