@@ -246,8 +246,9 @@ func TestTheLoaderLoadsOneLostShardWhileItRuns(t *testing.T) {
 			return !began.IsZero() && s.node.DirectoryView().Restarts() > 0
 		})
 		s.pause(10 * time.Second)
-		if restarts := s.node.DirectoryView().Restarts(); restarts != 1 {
-			t.Errorf("%d shards have restarted, but n1 has newer copies of all but one", restarts)
+		restarts := s.node.DirectoryView().Restarts()
+		if copies := strings.Count(s.logs.String(), "continues from the newest one"); restarts != 4 || copies != 3 {
+			t.Errorf("%d shards have restarted, %d of them from a copy, but n1 has copies of all but one", restarts, copies)
 		}
 	})
 }

@@ -49,7 +49,9 @@ func (m *Monitor) logLosses(losses []sysapi.Loss) {
 	if len(stopped) > 0 {
 		next := "keep all folders and backups; 'cloakroom health' says whether a node can come back, or 'cloakroom recover' is needed"
 		if view := m.cfg.Cluster.Directory(); view.LoadsBackups() {
-			next = "keep the backups in " + view.Loader.Folder + "; 'cloakroom health' says what the shards wait for"
+			next = "keep the nodes running, and keep the backups in " + view.Loader.Folder + "; 'cloakroom health' says what the shards wait for"
+		} else if view.KeepsShardsInMemory() {
+			next = "keep the nodes running; 'cloakroom health' says what the shards wait for"
 		}
 		m.cfg.Logger.With(lossAttrs(stopped)...).Error("at least one shard has lost its majority, and answers nothing", "next", next)
 	}
