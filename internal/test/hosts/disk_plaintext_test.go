@@ -144,13 +144,13 @@ func TestNoPlaintextOnDisk(t *testing.T) {
 				return nil
 			}
 			content = bytes.TrimRight(content, "\x00")
-			audit := filepath.Base(path) == "audit.log"
+			audit := strings.HasPrefix(filepath.Base(path), "audit.log") // also the copy of another node's log
 			for _, s := range append(slices.Clone(secrets), field) {
 				if how := s.findIn(content); how != "" && (!audit || s.what != field.what) {
 					t.Errorf("%s of %s holds %s, %s", filepath.Base(path), name, s.what, how)
 				}
 			}
-			if audit && field.findIn(content) == "" {
+			if filepath.Base(path) == "audit.log" && field.findIn(content) == "" {
 				t.Errorf("the audit log of %s names no field: the test finds nothing", name)
 			}
 			return err
