@@ -168,9 +168,6 @@ func (i *spendingImage) readHashes(r *bufio.Reader) error {
 		}
 		i.hashCount += len(w.last)
 	}
-	if i.hashCount == 0 && len(i.Packed) == 0 {
-		return cloakroom.ErrMalformed
-	}
 	return nil
 }
 

@@ -87,6 +87,7 @@ type Command struct {
 	AcceptRestore  *AcceptRestore `json:"accept_restore,omitempty"`
 
 	NoteMemoryOnly *NoteMemoryOnly `json:"note_memory_only,omitempty"`
+	SetLogins      *SetLogins      `json:"set_logins,omitempty"`
 
 	NoteAuditSaved  *NoteAuditSaved  `json:"note_audit_saved,omitempty"`
 	NoteAuditTime   *NoteAuditTime   `json:"note_audit_time,omitempty"`
@@ -208,7 +209,7 @@ func (c *Command) members() int {
 		c.Debit != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
 		c.PutCanary != nil, c.DropCanary != nil, c.NoteBackup != nil, c.PutBackupStore != nil, c.SetLoader != nil, c.AcceptRestore != nil,
 		c.NoteAuditSaved != nil, c.NoteAuditTime != nil, c.AcceptAuditLoss != nil,
-		c.NoteExpiry != nil, c.NoteMemoryOnly != nil, c.StepRotation != nil, c.BeginRekey != nil, c.ConfirmShare != nil,
+		c.NoteExpiry != nil, c.NoteMemoryOnly != nil, c.SetLogins != nil, c.StepRotation != nil, c.BeginRekey != nil, c.ConfirmShare != nil,
 		c.RotateToken != nil, c.EndOldTokens != nil, c.ExchangeCode != nil,
 		c.PutPlatform != nil, c.RemovePlatform != nil, c.SetPlatformKeys != nil,
 		c.SetStops != nil, c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,

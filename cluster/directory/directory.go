@@ -1,7 +1,7 @@
 // Package directory is the state machine of the directory, the Raft group that holds a cluster's
 // metadata: the schema, principals and grants, domains, settings, nodes, the replicas of each group,
 // the shard map, the keyring's version and hash, the counter of subkey numbers, the ledger of
-// erasures, budget usage and the heads of the audit logs.
+// erasures, the links of logins, budget usage and the heads of the audit logs.
 //
 // To change the directory, fill in one member of a [Command], encode it with [Command.Append] and
 // propose it to the group. Every replica passes the committed entry to [Machine.ApplyKnown], which
@@ -10,7 +10,7 @@
 //
 // To read the directory, call [Machine.Load], which costs one atomic load. It returns an immutable
 // [View]; use one view for a whole request. State that changes often is outside the view: see
-// [Machine.Erasures], [Machine.Spending], [Machine.Holdings] and [Machine.AuditHeads].
+// [Machine.Erasures], [Machine.Login], [Machine.Spending], [Machine.Holdings] and [Machine.AuditHeads].
 //
 // The machine is deterministic: it has no clock, randomness or goroutine. Only one goroutine at a time
 // may call Apply, ApplyKnown, Applied, Snapshot, Restore or RecoverAlone. The methods that read the view
@@ -33,6 +33,7 @@ import (
 type Machine struct {
 	view   atomic.Pointer[View] // never nil, never changed once stored
 	ledger ledger
+	logins loginTable
 	heads  atomic.Pointer[[]AuditHead] // never changed once stored
 	audit  atomic.Pointer[AuditState]  // never changed once stored
 
@@ -89,7 +90,9 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	}
 	m.Load().maskNewerValues(&cmd)
 	auditReport := cmd.PutAuditHead != nil || cmd.NoteAuditTime != nil
-	if cmd.Debit == nil && cmd.RaiseBoot == nil && cmd.NotePositions == nil && !auditReport {
+	if cmd.SetLogins != nil { // a login is no decision
+		m.changed.Store(index)
+	} else if cmd.Debit == nil && cmd.RaiseBoot == nil && cmd.NotePositions == nil && !auditReport {
 		m.decisions.Add(1)
 		if f := cmd.SetFlags; f != nil && len(f.Lift) == 0 && len(f.Place) == 0 {
 			m.undone.Store(index)
@@ -112,6 +115,8 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 			return m.noteWiped(v, cmd.NoteWiped).withEpochs(v)
 		case cmd.RecordErasures != nil:
 			return m.record(cmd.RecordErasures)
+		case cmd.SetLogins != nil:
+			return m.setLogins(v, cmd.SetLogins).withEpochs(v)
 		case cmd.PutAuditHead != nil:
 			return m.putAuditHead(v, cmd.PutAuditHead).withEpochs(v)
 		case cmd.NoteAuditSaved != nil:

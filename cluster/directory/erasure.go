@@ -136,6 +136,11 @@ func (m *Machine) record(cmd *RecordErasures) Result {
 	case !changed:
 		result.Code = Already
 	}
+	for _, e := range cmd.Entries {
+		if len(e.Fields) == 0 {
+			m.logins.forget(ID(e.Subject))
+		}
+	}
 	return result
 }
 

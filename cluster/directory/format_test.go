@@ -61,6 +61,7 @@ func samples() map[string]*Command {
 			Replica: ReplicaInfo{ID: "r-b", Address: "at-b", Node: "n1", Incarnation: incarnation("n1", 1), State: Voter}}},
 		"seeded":       {Seeded: &Seeded{Group: 1, ID: "r-b", Incarnation: incarnation("n1", 1)}},
 		"accept-loss":  {AcceptLoss: &AcceptLoss{Shard: 1, Generation: 2}},
+		"set-logins":   {SetLogins: &SetLogins{Forget: []ID{{3}}, Put: []Login{{Key: ID{1}, Person: ID{2}, Issuer: 1 << 63, Domain: 1, Shard: 1}}}},
 		"record-marks": {RecordErasures: &RecordErasures{Entries: []Erasure{{Subject: cloakroom.RecordToken{1}, Generation: 1, Index: 9, At: 1000, Version: cloakroom.Version{7: 3}, Domain: 2}}}},
 		"count-on":     {RaiseBoot: &RaiseBoot{Node: "n1", Incarnation: incarnation("n1", 1), Boot: 9}},
 		"claim":        {Debit: &Debit{Principal: "renderer", Holder: "h", Seq: 3, Want: []uint64{7, 1 << 60}, For: 1000, Leader: "l", Uptime: 9000}},
@@ -272,11 +273,13 @@ func FuzzDecodeResult(f *testing.F) {
 // FuzzRestore checks that no input makes Restore panic, and that an accepted snapshot can be written back.
 func FuzzRestore(f *testing.F) {
 	f.Add(image(f, New()))
-	packed, err := os.ReadFile("testdata/snapshot-4.golden")
-	if err != nil {
-		f.Fatal(err)
+	for _, name := range []string{"testdata/snapshot-4.golden", "testdata/snapshot-5.golden"} {
+		data, err := os.ReadFile(name)
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(data)
 	}
-	f.Add(packed)
 	l := newFeeder(f)
 	history(l)
 	f.Add(image(f, l.Machine))

@@ -92,6 +92,7 @@ var carriers = map[string]func(v *View, value string) []*Command{
 // unenumerated lists the strings and integers, of levels above 4, whose values the machine does not choose from a list.
 var unenumerated = []string{"NoteExpiry.Slots",
 	"Flag.By", "JoinToken.Epoch", "Stop.Node", "Stop.Incarnation", "Stop.At",
+	"Login.Key", "Login.Person", "Login.Issuer", "Login.Domain", "Login.Shard", "SetLogins.Forget",
 	"Loader.Node", "Loader.Folder", "Loader.Complete", "Loader.Failure", "SetLoader.Incarnation", "Loss.From", "Loss.Until",
 	"Approval.Seen", "SpendApproval.Hash", "Target.Principal", "Target.Platform", "Target.Logins",
 	"Platform.Name", "Platform.Iss", "Platform.KeysURL", "Platform.CA", "PlatformKey.ID", "PlatformKey.PKIX", "PutPlatform.By",

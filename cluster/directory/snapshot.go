@@ -18,12 +18,14 @@ import (
 //
 // From cluster level 1 on, snapshots have format 2, whose rows have 48 bytes. From level 2 on, they have format 3
 // if any budget stores person hashes. The hashes then follow the JSON object; see appendHashes. From level 3 on,
-// they have format 4 if there are packed accounts, which follow the hashes; see writePacked.
+// they have format 4 if there are packed accounts, which follow the hashes; see writePacked. From level 11 on, they
+// have format 5 if there are links of logins, which follow any packed accounts.
 const (
 	SnapshotFormat = 1
 	snapshotMarked = 2
 	snapshotHashes = 3
 	snapshotPacked = 4
+	snapshotLogins = 5
 )
 
 // rowWidth returns the bytes of a row in a snapshot of that format.
@@ -53,21 +55,24 @@ type Image struct {
 	Yield func() `json:"-"`
 
 	ledger ledgerSnapshot
+	logins []Login
 	format byte      // format of the snapshot that the image was read from
-	sorted sync.Once // the first WriteTo sorts the people of budgets, so that Snapshot is quick
+	sorted sync.Once // the first WriteTo sorts the people of budgets and the logins, so that Snapshot is quick
 }
 
-// Snapshot returns the present state. It copies only the spending and the list of the
+// Snapshot returns the present state. It copies only the spending, the logins and the list of the
 // ledger's chunks: views are immutable, and so are chunks that an image holds.
 func (m *Machine) Snapshot() *Image {
 	return &Image{Index: m.index, Hash: m.hash, View: m.Load(), AuditHeads: m.AuditHeads(), Holdings: m.Holdings(),
-		Audit: m.AuditState(), Spending: m.spending.image(), ledger: m.ledger.snapshot()}
+		Audit: m.AuditState(), Spending: m.spending.image(), ledger: m.ledger.snapshot(), logins: m.logins.all()}
 }
 
 // WriteTo writes the image; the same state gives the same bytes.
 func (i *Image) WriteTo(w io.Writer) (int64, error) {
 	format := byte(SnapshotFormat)
-	if has := i.View.Features(); len(i.Spending.Packed) > 0 {
+	if has := i.View.Features(); len(i.logins) > 0 {
+		format = snapshotLogins
+	} else if len(i.Spending.Packed) > 0 {
 		format = snapshotPacked
 	} else if has.LargeBudgets() && i.Spending.hashCount > 0 {
 		format = snapshotHashes
@@ -78,7 +83,10 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 	if yield == nil {
 		yield = func() {}
 	}
-	i.sorted.Do(func() { i.Spending.sortHashes(format >= snapshotHashes, yield) })
+	i.sorted.Do(func() {
+		i.Spending.sortHashes(format >= snapshotHashes, yield)
+		sortLogins(i.logins, yield)
+	})
 	data, err := i.appendHead([]byte{format})
 	if err != nil {
 		return 0, fmt.Errorf("write directory snapshot: %w", err)
@@ -87,9 +95,12 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 		data = i.Spending.appendHashes(data)
 	}
 	n, err := w.Write(data)
-	var packed, rows int64
+	var packed, logins, rows int64
 	if err == nil {
 		packed, err = i.Spending.writePacked(w)
+	}
+	if err == nil && format == snapshotLogins {
+		logins, err = writeLogins(w, i.logins)
 	}
 	if err == nil {
 		rows, err = i.ledger.writeTo(w, rowWidth(format))
@@ -97,7 +108,7 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 	if err != nil {
 		err = fmt.Errorf("write directory snapshot: %w", err)
 	}
-	return int64(n) + packed + rows, err
+	return int64(n) + packed + logins + rows, err
 }
 
 // appendHead appends the JSON object and its length to dst.
@@ -128,12 +139,22 @@ func (m *Machine) Restore(r io.Reader) error {
 			return fmt.Errorf("restore directory: people of budgets: %w", err)
 		}
 	}
+	if image.format == snapshotHashes && image.Spending.hashCount == 0 {
+		return fmt.Errorf("restore directory: people of budgets: %w", cloakroom.ErrMalformed)
+	}
+	logins := &loginTable{}
+	if image.format == snapshotLogins {
+		if logins, err = readLogins(in); err != nil {
+			return fmt.Errorf("restore directory: %w", err)
+		}
+	}
 	erasures, err := readLedger(in, image.View, rowWidth(image.format))
 	if err != nil {
 		return fmt.Errorf("restore directory: %w", err)
 	}
 	m.index, m.hash = image.Index, image.Hash
 	m.ledger.replace(erasures)
+	m.logins.replace(logins)
 	m.heads.Store(&image.AuditHeads)
 	m.audit.Store(&image.Audit)
 	m.holdings.Store(&image.Holdings)
@@ -154,7 +175,7 @@ func readHead(r io.Reader) (*Image, error) {
 	}
 	size := binary.BigEndian.Uint32(head[1:])
 	switch {
-	case head[0] < SnapshotFormat || head[0] > snapshotPacked:
+	case head[0] < SnapshotFormat || head[0] > snapshotLogins:
 		return nil, fmt.Errorf("unknown format %d", head[0])
 	case size > MaxSnapshotBytes && head[0] == SnapshotFormat:
 		return nil, cloakroom.ErrTooLarge
@@ -165,14 +186,24 @@ func readHead(r io.Reader) (*Image, error) {
 		return nil, fmt.Errorf("cut short: %w", cloakroom.ErrMalformed)
 	}
 	image := &Image{format: head[0]}
-	if err := json.Unmarshal(body, image); err != nil || !image.Spending.valid() || (len(image.Spending.Packed) > 0) != (image.format == snapshotPacked) {
+	if err := json.Unmarshal(body, image); err != nil || !image.Spending.valid() {
+		return nil, cloakroom.ErrMalformed
+	}
+	hasPacked := len(image.Spending.Packed) > 0
+	if image.format != snapshotLogins && hasPacked != (image.format == snapshotPacked) {
 		return nil, cloakroom.ErrMalformed
 	}
 	if fault := image.View.fault(); fault != "" {
 		return nil, fmt.Errorf("%s: %w", fault, cloakroom.ErrMalformed)
 	}
 	has := image.View.Features()
-	allowed := [...]bool{SnapshotFormat: true, snapshotMarked: has.LedgerTombstones(), snapshotHashes: has.LargeBudgets(), snapshotPacked: has.PackedActors()}
+	allowed := [...]bool{
+		SnapshotFormat: true,
+		snapshotMarked: has.LedgerTombstones(),
+		snapshotHashes: has.LargeBudgets(),
+		snapshotPacked: has.PackedActors(),
+		snapshotLogins: has.LoginLinks(),
+	}
 	if !allowed[image.format] {
 		return nil, fmt.Errorf("format %d at level %d: %w", image.format, has, cloakroom.ErrMalformed)
 	}

@@ -25,6 +25,9 @@ func (l Level) JoinTokenEnd() bool { return l >= 11 }
 // RewrapAfterRestart reports whether a key rotation repeats its rewrap when a shard begins a new generation.
 func (l Level) RewrapAfterRestart() bool { return l >= 11 }
 
+// LoginLinks reports whether the directory of a memory-only cluster records the pseudonym of each login.
+func (l Level) LoginLinks() bool { return l >= 11 }
+
 // PlannedStops reports whether the directory records the nodes that were reported as safe to stop.
 func (l Level) PlannedStops() bool { return l >= 11 }
 

@@ -29,6 +29,8 @@ type Client struct {
 
 	offered       *erasureBatcher // erasures for which no caller waits
 	droppedOffers atomic.Int64    // since the last warning
+
+	loginChanges chan struct{} // has an element for each change of logins in flight
 }
 
 // Config configures a [Client].
@@ -41,6 +43,7 @@ type Config struct {
 // New returns a client, and starts its proposer. The caller must call Close.
 func New(cfg Config) *Client {
 	dc := &Client{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, erasures: newErasureBatcher(), offered: newErasureBatcher()}
+	dc.loginChanges = make(chan struct{}, maxLoginChanges)
 	dc.proposer = newProposer(cfg.Groups.Dir, cfg.Local.Uptime, dc.stampAndEncrypt)
 	return dc
 }

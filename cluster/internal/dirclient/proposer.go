@@ -55,6 +55,9 @@ type change struct {
 
 func (c *change) isDebit() bool { return directory.IsDebit(c.data) }
 
+// isFrequent reports whether another change like c often follows at once.
+func (c *change) isFrequent() bool { return c.isDebit() || directory.IsSetLogins(c.data) }
+
 func (c *change) finish(err error) {
 	c.err = err
 	close(c.done)
@@ -112,9 +115,9 @@ func (pr *proposer) apply(batch []*change) {
 	outcomes := m.Replica.ApplyAll(entries)
 	ctx, cancel := context.WithTimeout(pr.OutcomeCtx, groups.ShortOutcomeTimeout) // for all undecided entries together
 	defer cancel()
-	// Either way followers learn of the commit at once, and can update their views. A debit is often followed by
-	// another, which would wait for the fsync of an empty entry.
-	if slices.ContainsFunc(proposed, (*change).isDebit) {
+	// Either way followers learn of the commit at once, and can update their views. The next of the frequent
+	// changes would wait for the fsync of an empty entry.
+	if slices.ContainsFunc(proposed, (*change).isFrequent) {
 		m.Replica.Announce()
 	} else if len(pr.changes) == 0 {
 		m.Replica.ProposeNoop()
@@ -167,6 +170,8 @@ func isUrgent(data []byte) bool {
 		cmd.AddReplica != nil, cmd.SetReplica != nil, cmd.DropReplica != nil, cmd.RefoundGroup != nil,
 		cmd.ReviveGroup != nil, cmd.Seeded != nil, cmd.AcceptLoss != nil, cmd.NoteExpiry != nil:
 		return true
+	case cmd.SetLogins != nil: // an expiry
+		return len(cmd.SetLogins.Put) == 0
 	case cmd.Debit != nil: // reads need budget, so debits must keep working
 		return cmd.Debit.Principal != ""
 	}
