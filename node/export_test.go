@@ -421,6 +421,11 @@ func (n *Node) Keyring() *keyring.Keyring { return n.keys.Keyring() }
 // Codec returns the codec under the node's keys.
 func (n *Node) Codec() *record.Codec { return n.keys.Records() }
 
+// LoginLink returns the directory's link of a source.
+func (n *Node) LoginLink(handle cloakroom.RecordToken) (directory.Login, bool) {
+	return n.cluster.Login(handle)
+}
+
 // StoredRecords returns the token and the encrypted record of a field for every subject of shard 0 that has one.
 func (n *Node) StoredRecords(ctx context.Context, field cloakroom.FieldNumber) (tokens []cloakroom.RecordToken, stored [][]byte, err error) {
 	subjects, err := n.cluster.Living(0, cloakroom.RecordToken{}, 10_000)

@@ -60,7 +60,7 @@ func TestALossDoesNotLookLikeAnErasure(t *testing.T) {
 		}
 		l.callByID("GET", lost, "").want(t, 503, "unavailable")
 		l.callByID("PATCH", lost, ada).want(t, 503, "unavailable")
-		l.call("PUT", bySource, upsertBody("s1", "", "Ada")).want(t, 503, "unavailable")
+		l.call("PUT", bySource, upsertBody("s2", "", "Ada")).want(t, 503, "unavailable")
 		l.callByID("GET", erased, "").want(t, 404, "not-found")
 		l.callByID("PUT", erased, ada).want(t, 409, "erased")
 		if l.callByID("DELETE", erased, "").want(t, 200, "").body != receipt {
@@ -81,7 +81,7 @@ func TestALossDoesNotLookLikeAnErasure(t *testing.T) {
 		_, err := l.node.Operators().AcceptLoss(t.Context(), "operator", nil, true)
 		l.must(err)
 		l.callByID("GET", lost, "").want(t, 404, "not-found")
-		l.upsert(201, upsertBody("s1", "", "Ada"))
+		l.upsert(201, upsertBody("s2", "", "Ada"))
 	})
 }
 

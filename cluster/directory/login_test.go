@@ -59,7 +59,9 @@ func TestTheLinksOfLoginsMatchAPlainList(t *testing.T) {
 			want = slices.DeleteFunc(want, func(o Login) bool { return o.Person == pseudonym })
 		}
 		// Few first bytes make the IDs collide, also around the end of an index.
-		draw := func(kind byte) ID { return ID{byte(62 + random.IntN(4)), 14: kind, 15: byte(random.IntN(1 + int(seed)))} }
+		draw := func(kind byte) ID {
+			return ID{byte(62 + random.IntN(4)), 14: kind, 15: byte(random.IntN(1 + int(seed)))}
+		}
 		for range 120 {
 			link := Login{Key: draw(1), Person: draw(2), Issuer: random.Uint64N(3)}
 			switch random.IntN(10) {

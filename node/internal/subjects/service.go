@@ -141,6 +141,7 @@ func New(cfg Config) (_ *Service, err error) {
 		Flags:    s.flags,
 		Searcher: s.searcher,
 		Slow:     s.slow,
+		Relink:   s.relink,
 		Reads:    cfg.Reads,
 		Logger:   cfg.Logger,
 		Now:      cfg.Now,

@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/approval"
@@ -96,20 +97,32 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 	if err == nil {
 		err = s.flags.CheckNotBlocked(&now)
 	}
-	switch {
-	case err != nil:
+	if err == nil && !now.Known && !now.AwaitsErasure {
+		err = s.checkNotLinked(ctx, t, person.ID)
+	}
+	if err != nil {
 		return err
+	}
+	if err := s.tieTo(ctx, t, &person, &now); err != nil {
+		return err
+	}
+	return s.keepTie(ctx, t, &person)
+}
+
+// tieTo does the missing steps of a tie. now is where the source leads. It checks no rights.
+func (s *Service) tieTo(ctx context.Context, t *tie, person *store.Subject, now *store.SourcePath) error {
+	switch {
 	case now.Known && now.ID != person.ID, now.AwaitsErasure:
 		return errSourceTaken
 	case now.Known && now.Issuer != record.IssuerTag{}:
 		return nil
 	}
-	second, err := s.secondHandle(ctx, t, &person, &now)
+	second, err := s.secondHandle(ctx, t, person, now)
 	if err != nil || now.Known { // if the source is known, only its issuer tag was missing
 		return err
 	}
 	if now.DeadEnd() {
-		if err := s.store.Unforward(ctx, &now); err != nil {
+		if err := s.store.Unforward(ctx, now); err != nil {
 			return err
 		}
 	}
@@ -187,6 +200,9 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject,
 		return second, err
 	}
 	c := bindCommand(subject, &person.Record, rules.View.Schema.Epoch)
+	if dates.Passed(person.Record.Expiry, person.Time) { // a placeholder, whose version no shard compares
+		c.Flags &^= command.HasExpected
+	}
 	if _, err := io.ReadFull(s.random, c.Version[:]); err != nil {
 		return second, err
 	}
@@ -214,7 +230,7 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject,
 		return second, err
 	}
 	switch result.Code {
-	case command.Replaced:
+	case command.Replaced, command.Created:
 		t.bound, t.kept, t.version = true, nil, s.store.VersionIn(person.Domain, result.Version)
 	case command.VersionMismatch:
 		return second, store.ErrChanged

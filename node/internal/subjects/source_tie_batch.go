@@ -6,6 +6,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
@@ -19,6 +20,7 @@ import (
 // firstTie is the two commands that tie a free source to a person who has none.
 type firstTie struct {
 	item          int
+	handle        cloakroom.RecordToken // of the source
 	bind, forward command.Command
 	slot          cloakroom.Slot // the person's slot
 	personShard   cloakroom.ShardID
@@ -46,6 +48,7 @@ func (r Rights) TieBatch(ctx context.Context, req *api.Request, batch *api.Check
 	ties, err := s.planTies(ctx, req.Caller.(*access.Caller), &entry, batch, tied)
 	if err == nil {
 		s.proposeTies(ctx, ties, tied)
+		s.keepTies(ctx, ties, batch, tied)
 	}
 	if err == nil { // the outcome entry names only the people who were tied
 		entry.Subjects = entry.Subjects[:0]
@@ -91,11 +94,14 @@ func (s *Service) planTies(ctx context.Context, c *access.Caller, entry *gate.En
 		case err != nil || head.Erased || head.Secondary || dates.Passed(head.Expiry, heads.Time) || !c.Grant.Domains.Has(head.Domain):
 		case t.AwaitsErasure, s.store.AwaitsErasure(p.ID):
 		case t.Known:
-			tied[i] = t.ID == p.ID && t.Issuer != record.IssuerTag{}
+			linked := !view.KeepsLogins() || s.store.IsLinked(t.Handle, at[i].Token)
+			tied[i] = t.ID == p.ID && t.Issuer != record.IssuerTag{} && linked
+		case s.isLinkedElsewhere(t.Handle, at[i].Token):
 		case head.Links.Len() == 0 && !t.DeadEnd() && !taken[t.Handle] && s.flags.CheckNotBlocked(t) == nil:
 			taken[t.Handle] = true
 			ties = append(ties, firstTie{
 				item:        i,
+				handle:      t.Handle,
 				slot:        s.records.Slot(p.ID),
 				personShard: at[i].Shard,
 				handleShard: view.ShardOf(t.Slot),
@@ -164,4 +170,33 @@ func (s *Service) proposeTies(ctx context.Context, ties []firstTie, tied []bool)
 		func(k int, r command.Result, err error) {
 			tied[next[k].item] = err == nil && r.Code != command.Bound && r.Err(command.Forward) == nil
 		})
+}
+
+// isLinkedElsewhere reports whether the directory links a handle to another person than the one with that record token.
+func (s *Service) isLinkedElsewhere(handle, person cloakroom.RecordToken) bool {
+	link, found := s.cluster.Login(handle)
+	return found && link.Person != directory.ID(person)
+}
+
+// keepTies records the new ties in the directory. If that fails, it reports them as not holding.
+func (s *Service) keepTies(ctx context.Context, ties []firstTie, batch *api.Check, tied []bool) {
+	if !s.cluster.Directory().KeepsLogins() {
+		return
+	}
+	var links []directory.Login
+	for k := range ties {
+		t := &ties[k]
+		link, err := s.store.SourceLink(t.handle, batch.Issuer, batch.People[t.item].ID, t.bind.Domain)
+		if err != nil {
+			tied[t.item] = false
+		}
+		if tied[t.item] {
+			links = append(links, link)
+		}
+	}
+	if err := s.store.KeepLinks(ctx, links...); err != nil {
+		for k := range ties {
+			tied[ties[k].item] = false
+		}
+	}
 }

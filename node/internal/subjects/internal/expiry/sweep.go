@@ -132,6 +132,7 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 	}
 	var w wipeBatch
 	var linked []cloakroom.RecordToken // record tokens of all pseudonyms of the people who have secondary pseudonyms
+	var withLogins []directory.ID
 	for i, token := range tokens {
 		subject, there := k.Subject(i)
 		if !there || k.Held(i, &subject) || subject.Expiry == 0 || subject.Expiry > before {
@@ -154,12 +155,20 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 			fields = append(fields, v.Field)
 		}
 		w.add(c, fields)
+		if subject.Expiry != store.PlaceholderExpiry && len(s.Cluster.LoginsOf(token)) > 0 {
+			withLogins = append(withLogins, directory.ID(token))
+		}
 		if secondaries := subject.Links.Secondaries(); len(secondaries) > 0 {
 			linked = append(append(linked, token), secondaries...)
 		}
 	}
 	if err := s.Gate.Trail.RecordExpiry(linked); err != nil { // a broken audit log must not delay wiping
 		s.Logger.Warn("an expiry could not be recorded", "error", err)
+	}
+	if len(withLogins) > 0 { // first, because nothing would find these links after the wipe
+		if err := s.Cluster.SetLogins(ctx, directory.SetLogins{Forget: withLogins}); err != nil {
+			return after, err
+		}
 	}
 	if err := s.wipe(ctx, shard, &w); err != nil {
 		return after, err

@@ -34,6 +34,9 @@ func (w *write) answer(ctx context.Context, err error) error {
 		err = w.confirmRemovals(ctx)
 	}
 	if err == nil {
+		err = w.keepLogin(ctx)
+	}
+	if err == nil {
 		err = w.renewHolds(ctx)
 		w.linkNewSecondary(ctx)
 		w.renew(ctx)
@@ -190,7 +193,8 @@ func (w *write) confirmRemovals(ctx context.Context) error {
 // renewHolds copies legal holds from the directory to the shard, for people whom this write may have recreated after
 // a loss.
 func (w *write) renewHolds(ctx context.Context) error {
-	if w.person != nil || w.Cluster.Directory().Flags.Count(directory.LegalHold) == 0 {
+	ordinaryLogin := w.person != nil && !w.person.returns
+	if ordinaryLogin || w.Cluster.Directory().Flags.Count(directory.LegalHold) == 0 {
 		return nil
 	}
 	for i := range w.drafts {

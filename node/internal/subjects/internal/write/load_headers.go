@@ -84,6 +84,9 @@ func (w *write) noteHead(i int, record []byte, now uint64) {
 			return
 		}
 	}
+	if w.person != nil && head.Expiry == store.PlaceholderExpiry { // an earlier login has got no further
+		w.person.returns = true
+	}
 	d := &w.drafts[i]
 	d.wroteLast = w.wroteLast(head.KeyTag)
 	d.changes = w.changes(i, &head, now)

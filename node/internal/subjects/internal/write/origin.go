@@ -18,7 +18,7 @@ func (w *write) originOf(i int) origin {
 	switch {
 	case result.ID != w.drafts[i].callerID:
 		return originUnknown
-	case w.person != nil && !w.person.idStored:
+	case w.person != nil && w.person.hasNewID():
 		return originFresh
 	case w.person != nil, !result.Created:
 		return originUnknown

@@ -30,10 +30,16 @@ func (w *write) followSource(ctx context.Context, how store.ReadOptions) (err er
 		if p.SourcePath, err = w.Store.Follow(ctx, how, w.Store.HandleOf(w.Source)); err != nil {
 			return err
 		}
-		if err := w.Flags.CheckNotBlocked(&p.SourcePath); err != nil || !p.AwaitsErasure {
+		if err := w.Flags.CheckNotBlocked(&p.SourcePath); err != nil || p.Known {
 			return err
 		}
-		if how.Level == cloakroom.Linearizable { // no shard checks a refusal, so it must not rest on a replica that lags
+		if !p.AwaitsErasure {
+			again, err := w.Relink(ctx, w.Source, p.Handle)
+			if err != nil || !again {
+				return err
+			}
+			p.returns = true
+		} else if how.Level == cloakroom.Linearizable { // no shard checks a refusal, so it must not rest on a replica that lags
 			if err := w.loginRefusal(ctx); !errors.Is(err, store.ErrChanged) {
 				return err
 			}

@@ -163,6 +163,8 @@ type person struct {
 	domain           cloakroom.Domain    // the domain that the caller asked for
 	callerID         cloakroom.Pseudonym // the person's pseudonym in that domain
 	idStored         bool                // callerID is already stored, and was not drawn by this write
+	idLost           bool                // callerID is not stored, but the person has had it before a loss
+	returns          bool                // the person or their source was lost, and this login brings them back
 	links            [2]command.Link     // memory for the command's links
 }
 

@@ -146,8 +146,12 @@ func (x *reserver) CheckHolders(ctx context.Context, claims []*unique.Claim) err
 	return err
 }
 
-// restores reports whether an item only creates a person under a given pseudonym, as an import of lost people does.
+// restores reports whether an item only creates a person under a given pseudonym, as an import of lost people does,
+// or is the login of a lost person.
 func (x *reserver) restores(item int) bool {
+	if x.w.person != nil {
+		return x.w.person.returns
+	}
 	return x.w.items[item].HasID && x.w.drafts[item].command.Flags&command.CreateOnly != 0
 }
 

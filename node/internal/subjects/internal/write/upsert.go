@@ -5,6 +5,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/node/record"
@@ -26,14 +27,23 @@ func (w *write) findPerson(ctx context.Context) (err error) {
 	p.domain = w.drafts[0].command.Domain
 	p.now = store.PersonState{}
 	p.idStored = false
+	p.idLost = false
 	if err := w.followSource(ctx, how); err != nil {
 		return err
+	}
+	if p.returns {
+		how = store.Linearizable
 	}
 	if p.callerID, p.idStored, err = w.Store.PseudonymIn(ctx, how, &p.SourcePath, p.domain); err != nil {
 		return err
 	}
+	if p.Known && !p.idStored {
+		if p.callerID, p.idLost, err = w.Store.LostSecondary(ctx, p.ID, p.domain); err != nil {
+			return err
+		}
+	}
 	switch {
-	case !p.idStored && w.Store.MayBeLost(&p.SourcePath):
+	case p.hasNewID() && w.Store.MayBeLost(&p.SourcePath):
 		return store.ErrMayBeLost // a new pseudonym would orphan every reference to the lost one
 	case !p.Known && w.req.HasIfMatch:
 		return cloakroom.ErrVersion
@@ -42,10 +52,38 @@ func (w *write) findPerson(ctx context.Context) (err error) {
 	case w.KeepValues:
 		err = w.readPersonState(ctx, how)
 	}
-	if err == nil && !p.idStored {
+	if err == nil && p.hasNewID() {
 		p.callerID, err = w.Records.Draw(p.Slot, w.Random)
 	}
 	return err
+}
+
+// hasNewID reports whether the person has never had a pseudonym in the caller's domain.
+func (p *person) hasNewID() bool { return !p.idStored && !p.idLost }
+
+// keepLogin records the links of a successful login in the directory, if people are only in memory. It does so at every
+// login that finds one missing, which completes an interrupted login, and covers the people of earlier releases.
+func (w *write) keepLogin(ctx context.Context) error {
+	p := w.person
+	if p == nil || !w.rules.View.KeepsLogins() {
+		return nil
+	}
+	var links []directory.Login
+	if !w.Store.IsLinked(p.Handle, w.drafts[0].command.Subject) {
+		link, err := w.Store.SourceLink(p.Handle, w.Source.Issuer, p.ID, p.Domain)
+		if err != nil {
+			return err
+		}
+		links = append(links, link)
+	}
+	if p.callerID != p.ID {
+		link, err := w.Store.SecondaryLink(p.callerID, p.ID, p.domain)
+		if err != nil {
+			return err
+		}
+		links = append(links, link)
+	}
+	return w.Store.KeepLinks(ctx, links...)
 }
 
 // readPersonState finds out which fields of the request a known person has.
@@ -160,7 +198,7 @@ func (w *write) encryptLinks(p *person, c *command.Command, memory []byte) ([]by
 // setResult adjusts out for the shard's result of an upsert.
 // It sets [store.ErrChanged] if the source or its person has changed since the look-up, which makes the caller retry.
 func (p *person) setResult(c *command.Command, result command.Result, out *api.Deposited) {
-	out.Created = !p.idStored
+	out.Created = p.hasNewID()
 	switch result.Code {
 	case command.Bound, command.Exists, command.NotFound, command.Erased:
 		out.Err = store.ErrChanged

@@ -55,6 +55,8 @@ type Writer struct {
 	Logger   *slog.Logger
 	Now      func() time.Time
 	Random   io.Reader
+	// Relink makes a source lead to its lost person again, and reports whether to look it up once more.
+	Relink func(ctx context.Context, source *api.Source, handle cloakroom.RecordToken) (again bool, _ error)
 
 	workspaces workspaces
 }
