@@ -154,7 +154,7 @@ func (s *Server) findPerson(ctx context.Context, app *Application, a *attempt, s
 // [cloakroom.ErrNotFound] for somebody who is restricted for the purpose sign-in.
 func (s *Server) store(ctx context.Context, app *Application, a *attempt, source client.Source, values client.Fields) (cloakroom.Pseudonym, error) {
 	writer := s.cluster(roleSignIn, app)
-	first := signInValue{budget: s.keys.encryptedBudgetKey(source)}
+	first := newSignIn(s.now(), s.keys.encryptedBudgetKey(source))
 	person, err := s.findPerson(ctx, app, a, source, first)
 	if err != nil {
 		return person.ID, err

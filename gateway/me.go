@@ -177,7 +177,7 @@ func (s *Server) eraseOwnPerson(ctx context.Context, app *Application, session *
 	eraser := s.cluster(roleErase, app)
 	ctx = client.WithActor(ctx, session.Person.String())
 	switch {
-	case err == nil && slices.Contains(parseSignIn(stored).signOuts, session.ID):
+	case err == nil && parseSignIn(stored).hasEnded(session):
 		return nil, errNoSession
 	case err == nil:
 		return eraser.Erase(ctx, session.Person)

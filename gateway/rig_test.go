@@ -66,9 +66,9 @@ type gatewayRig struct {
 
 func newGatewayRig(t *testing.T) *gatewayRig { return newGatewayRigWith(t, gatewaySchema, gatewayFile) }
 
-func newGatewayRigWith(t *testing.T, schema, file string) *gatewayRig {
+func newGatewayRigWith(t *testing.T, schema, file string, upFlags ...string) *gatewayRig {
 	g := &gatewayRig{User: newUser(t), log: new(upuser.Buffer), ahead: new(atomic.Int64), proxy: new(http.Transport)}
-	g.node = g.Up("--schema", upuser.WriteText(t, g.Home, "schema.yaml", schema))
+	g.node = g.Up(append(upFlags, "--schema", upuser.WriteText(t, g.Home, "schema.yaml", schema))...)
 	g.provider = newTestProvider(t, g.now)
 	upuser.WriteText(t, g.Home, "staff.secret", providerSecret+"\r\n")
 	upuser.WriteText(t, g.Home, "shop.secret", shopSecret)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 	"time"
 
 	"cloakroom"
@@ -109,7 +108,7 @@ func (s *Server) checkSession(ctx context.Context, session *session) error {
 		return errClusterAway // never the cluster's own 401, which is about the gateway's token
 	}
 	v := parseSignIn(stored)
-	if slices.Contains(v.signOuts, session.ID) {
+	if v.hasEnded(session) {
 		return errNoSession
 	}
 	session.budgetKey = s.keys.budgetKey(v)

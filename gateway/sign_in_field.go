@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"cloakroom"
 	"cloakroom/client"
@@ -16,12 +18,33 @@ const (
 	noSignOuts   = "signed out:"
 	maxSignOuts  = 20
 	budgetPrefix = "budget:"
+	// cutoffPrefix and a time in Unix minutes stand in the place of an id, and end all sessions from before that time.
+	cutoffPrefix = "<"
 )
 
 // signInValue is a person's value of signInField.
 type signInValue struct {
 	signOuts []string
 	budget   string // the encrypted budget key, or "" if the person has not signed in since 0.11.0
+}
+
+// newSignIn returns the value for a person who has none. A memory-only cluster may have lost their sign-outs, so it
+// ends the earlier sessions. It spares the last minute, because the clocks of two gateways differ.
+func newSignIn(now time.Time, budget string) signInValue {
+	cutoff := cutoffPrefix + strconv.FormatInt(now.Unix()/60-1, 10)
+	return signInValue{signOuts: []string{cutoff}, budget: budget}
+}
+
+// hasEnded reports whether a session was signed out, or began before a cutoff.
+func (v signInValue) hasEnded(s *session) bool {
+	return slices.ContainsFunc(v.signOuts, func(word string) bool {
+		text, isCutoff := strings.CutPrefix(word, cutoffPrefix)
+		if !isCutoff {
+			return word == s.ID
+		}
+		minutes, err := strconv.ParseInt(text, 10, 64)
+		return err == nil && s.Started/60 < minutes
+	})
 }
 
 func parseSignIn(stored client.Found) (v signInValue) {
