@@ -49,7 +49,8 @@ func (m *memoryNotice) text(s *settings, acceptCommand string) (text string) {
 	case !m.OnlyMember:
 		text = "People are only in memory. If all nodes stop, everybody is lost until you restore a backup from before that.\n"
 	default:
-		text = "People are only in memory, so ANY STOP LOSES EVERYBODY. With --backup-to, a start loads the newest backup.\n"
+		text = "People are only in memory, so ANY STOP LOSES EVERYBODY. With --backup-to, a start loads the newest backup.\n" +
+			"A login keeps its pseudonym, and stores its person again.\n"
 	}
 	return text + m.lossText(acceptCommand)
 }

@@ -146,13 +146,12 @@ func (x *reserver) CheckHolders(ctx context.Context, claims []*unique.Claim) err
 	return err
 }
 
-// restores reports whether an item only creates a person under a given pseudonym, as an import of lost people does,
-// or is the login of a lost person.
+// restores reports whether an item may bring back the value of a lost person. It only creates a person under a given
+// pseudonym, as an import of lost people does. Or its person has a login, whose sign-in service sends the values again.
 func (x *reserver) restores(item int) bool {
-	if x.w.person != nil {
-		return x.w.person.returns
-	}
-	return x.w.items[item].HasID && x.w.drafts[item].command.Flags&command.CreateOnly != 0
+	c := &x.w.drafts[item].command
+	imports := x.w.items[item].HasID && c.Flags&command.CreateOnly != 0
+	return imports || len(x.w.Cluster.LoginsOf(c.Subject)) > 0
 }
 
 // noteHolders reads the hits, and adds those with an unexpired value to x.holders.
