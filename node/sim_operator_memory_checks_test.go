@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"time"
 
 	"cloakroom/cluster/directory"
@@ -17,7 +18,8 @@ import (
 // memoryChecks decides whether a cluster that keeps people only in memory was allowed to lose those who are missing.
 type memoryChecks struct {
 	*lossChecks
-	stoppedClean bool // in the present outage, all nodes have stopped in order, and none has reported unsaved writes
+	stoppedClean bool      // in the present outage, all nodes have stopped in order, and none has reported unsaved writes
+	savedAll     time.Time // when they have done so as the manual says; otherwise zero
 }
 
 // healthDelay is how long health may take to notice that a shard does not answer.
@@ -26,12 +28,15 @@ const healthDelay = 10 * time.Second
 // afterFullStop reads how the nodes have exited. A stop as in the manual must save everybody.
 func (c *memoryChecks) afterFullStop(plan stopPlan, runs []*siteRun) {
 	c.stoppedClean = true
+	asInManual := (plan.together || plan.loaderLast) && !plan.writesGoOn && !plan.diskAway
+	if asInManual {
+		c.savedAll = time.Now()
+	}
 	for _, r := range runs {
 		if r.unsaved == nil {
 			continue
 		}
 		c.stoppedClean = false
-		asInManual := (plan.together || plan.loaderLast) && !plan.writesGoOn && !plan.diskAway
 		if asInManual || !errors.Is(r.unsaved, node.ErrUnsavedWrites) {
 			c.failOnce("the stop %+v has failed: %v", plan, r.unsaved)
 		}
@@ -60,7 +65,12 @@ func (c *memoryChecks) checkRepaired() {
 	for _, m := range c.where((*siteMachine).ready) {
 		awaitSlowly(c.t, m.name+" answers for everybody", func() bool { return c.judgeAt(m) })
 	}
+	acceptedSince := func(a acceptance) bool { return a.at.After(c.savedAll) }
+	if !c.savedAll.IsZero() && slices.ContainsFunc(c.acceptances, acceptedSince) {
+		c.failOnce("all nodes have stopped as the manual says, and yet the operator had to accept a loss")
+	}
 	c.stoppedClean = false
+	c.savedAll = time.Time{}
 	for _, m := range c.machines {
 		c.checkDisk(m)
 	}

@@ -29,7 +29,7 @@ func planRestarts(o *obedientOperator, checks *memoryChecks) []func() {
 		{f.crashTwo, f.startUnevenly, f.crashTwoBesideSilentCopy}, // without backups
 		{f.crashTwo, f.killDuringLoad, f.crashTwoBesideOldCopy},
 		{f.startUnevenly, f.crashTwoWithoutBackupDisk, f.outlastWindowWithoutShares},
-		{f.crashTwoBesideSilentCopy, f.killDuringLoad, f.removeOneAndCrashOne},
+		{f.crashTwoBesideSilentCopy, f.cutPowerDuringRotation, f.removeOneAndCrashOne},
 	}
 	return plans[f.seed%restartSeeds]
 }
@@ -68,10 +68,16 @@ func (f restarts) restart(pause time.Duration, machines ...*siteMachine) {
 // crashTwo leaves one copy, which is newer than the backup. The two nodes may be down for longer than the window.
 func (f restarts) crashTwo() {
 	written := f.writeAndRotate()
-	two := f.shuffled((*siteMachine).runs)[:2]
+	all := f.shuffled((*siteMachine).runs)
+	two, survivor := all[:2], all[2]
+	before := survivor.run.node.DirectoryView()
 	f.crash(two...)
 	f.pass(f.between(0, 25))
 	f.restart(f.between(0, 25), two...)
+	f.pass(time.Duration(before.Settings.LeaseMillis) * time.Millisecond)
+	if survivor.run.node.DirectoryView().Restarts() != before.Restarts() {
+		f.checks.failOnce("a shard has restarted before its leases have ended")
+	}
 	f.awaitNames(written)
 }
 
@@ -140,6 +146,23 @@ func (f restarts) killDuringLoad() {
 	}
 	f.crash(victim)
 	f.restart(0, victim)
+	f.awaitNames(saved)
+}
+
+// cutPowerDuringRotation cuts the power during a key rotation, and again as soon as that has retired the old key.
+func (f restarts) cutPowerDuringRotation() {
+	loader := f.machines[0]
+	isIdle := func() bool { return loader.run.node.DirectoryView().Keys.Phase == directory.Idle }
+	f.await("no rotation is under way", isIdle)
+	f.rotateKeys()
+	f.pass(f.between(0, 3))
+	saved := f.backups.newest()
+	f.crash(f.machines...)
+	f.restart(0, f.machines...)
+	f.await("the loader is ready", loader.ready)
+	f.await("the rotation has ended", isIdle)
+	f.crash(f.machines...)
+	f.restart(0, f.machines...)
 	f.awaitNames(saved)
 }
 
@@ -213,6 +236,9 @@ func (f restarts) awaitNames(before time.Time) {
 		})
 	}
 	f.note("%d names have returned", len(ids))
+	if losses := f.machines[0].run.node.Losses(); len(losses) != siteShards {
+		f.checks.failOnce("every shard may lack writes, but the losses are %+v", losses)
+	}
 }
 
 // shardsServe reports whether a node knows a leader of each shard, and no voter from before a restart.
