@@ -65,13 +65,19 @@ func (f restarts) restart(pause time.Duration, machines ...*siteMachine) {
 	}
 }
 
-// crashTwo leaves one copy, which is newer than the backup. The two nodes may be down for longer than the window.
-func (f restarts) crashTwo() {
+func (f restarts) crashTwo()                  { f.leaveNewerCopy(false) }
+func (f restarts) crashTwoWithoutBackupDisk() { f.leaveNewerCopy(true) }
+
+// leaveNewerCopy crashes two nodes while the third has writes that no backup has. The two may be down for longer than the window.
+func (f restarts) leaveNewerCopy(diskStaysAway bool) {
+	f.backups.setAway(true)
+	defer f.backups.setAway(false)
 	written := f.writeAndRotate()
 	all := f.shuffled((*siteMachine).runs)
 	two, survivor := all[:2], all[2]
 	before := survivor.run.node.DirectoryView()
 	f.crash(two...)
+	f.backups.setAway(diskStaysAway)
 	f.pass(f.between(0, 25))
 	f.restart(f.between(0, 25), two...)
 	f.pass(time.Duration(before.Settings.LeaseMillis) * time.Millisecond)
@@ -79,13 +85,6 @@ func (f restarts) crashTwo() {
 		f.checks.failOnce("a shard has restarted before its leases have ended")
 	}
 	f.awaitNames(written)
-}
-
-// crashTwoWithoutBackupDisk leaves one copy, which the loader cannot compare with its backups.
-func (f restarts) crashTwoWithoutBackupDisk() {
-	f.backups.setAway(true)
-	defer f.backups.setAway(false)
-	f.crashTwo()
 }
 
 // crashTwoBesideOldCopy leaves one copy, which is older than the backup.

@@ -13,6 +13,7 @@ import (
 //	sim_operator_memory_advice_test.go   the advice that only such a cluster gives
 //	sim_operator_memory_checks_test.go   what such a cluster promises
 //	sim_operator_memory_restarts_test.go faults after which the names must return without the operator
+//	sim_operator_memory_values_test.go   logins and cleared fields, which no crash may undo
 
 const memorySeeds = 5
 
@@ -62,11 +63,16 @@ func restartUnattended(t *testing.T, seed uint64) *obedientOperator {
 	o := newObedientOperator(s, app, checks.lossChecks)
 	o.hesitation = 0
 	o.formCluster()
+	plan := planRestarts(o, checks)
+	values := &valueChecks{lossChecks: checks.lossChecks}
+	values.storeEmails(len(plan))
 	s.pass(backupInterval + time.Second)
-	for _, restart := range planRestarts(o, checks) {
+	for _, restart := range plan {
+		values.change()
 		restart()
 		o.repair()
 		checks.checkRepaired()
+		values.check()
 	}
 	return o
 }
