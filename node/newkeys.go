@@ -41,8 +41,11 @@ func (n *Node) stageNewKeys(ctx context.Context, from cluster.Recovery, to *sysa
 		return nil, nil, errors.New("new keys need cluster level 2: upgrade and unseal the other nodes, remove the compromised node, and wait until the cluster serves, which raises its level")
 	}
 	if view.LoadsBackups() && n.cfg.StoreBackup == nil {
-		return nil, nil, fmt.Errorf("the people are only in memory, and no backup has the new keys, so this node's next stop would lose them: "+
-			"name a folder for backups in its recovery.backups, and restart it, or give %s the new keys", view.Loader.Node)
+		advice := "name a folder for backups in its recovery.backups, and restart it"
+		if view.LoaderIsMember() {
+			advice += ", or give " + view.Loader.Node + " the new keys"
+		}
+		return nil, nil, fmt.Errorf("the people are only in memory, and no backup has the new keys, so this node's next stop would lose them: %s", advice)
 	}
 	made := new(sysapi.NewKeys)
 	p, err := n.newSecrets(view, to, made)
