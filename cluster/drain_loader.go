@@ -57,7 +57,8 @@ func (c *Cluster) CheckLoaderCanLeave(ctx context.Context, node string) error {
 	if len(failures) > 0 {
 		reason += fmt.Sprintf(" yet (%s)", strings.Join(failures, "; "))
 	} else {
-		reason += ": first put backup.token into another node's folder, and start its `up` with --share-file, --memory-only and --backup-to; " +
+		reason += ": first put backup.token into another node's folder, " +
+			"and start its `up` with --share-file, --memory-only and --backup-to; " +
 			"without `up`, set its recovery.backups, and save backups there"
 	}
 	return cloakroom.Because(cloakroom.ErrConflict, reason)

@@ -1,10 +1,12 @@
 package node_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"maps"
 	"math/rand/v2"
@@ -35,7 +37,10 @@ func TestALoadReportsALossUnlessAllNodesHaveStoppedWithEverythingSaved(t *testin
 	for seed := range uint64(*stopSeeds) {
 		runBubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			h := &stopHistory{memoryCluster: newMemoryCluster(t, 3, 2), rand: rand.New(rand.NewPCG(seed, 0)), folders: map[string][]string{}}
-			steps := []func(){h.orderlyStop, h.idleStop, h.interruptedStart, h.unsavedStop, h.killAfterAStop, h.killWithOldRecords, h.olderBackup}
+			steps := []func(){
+				h.orderlyStop, h.idleStop, h.interruptedStart, h.unsavedStop,
+				h.killAfterAStop, h.killWithOldRecords, h.olderBackup, h.otherLineage,
+			}
 			for _, i := range h.rand.Perm(len(steps)) {
 				steps[i]()
 			}
@@ -161,6 +166,23 @@ func (h *stopHistory) olderBackup() {
 	h.startAndJudge(false)
 }
 
+// otherLineage makes a record look as it does after a recovery of the directory from a copy.
+func (h *stopHistory) otherLineage() {
+	h.t.Log("a record of another lineage")
+	h.save()
+	name := h.shuffled()[0]
+	h.closeAll()
+	line, _, _ := bytes.Cut(must[[]byte](h.t)(os.ReadFile(h.recordOf(name))), []byte("\n"))
+	lineage := must[[]byte](h.t)(json.Marshal(directory.ID{1}))
+	line = bytes.Replace(line, []byte(`"replicas"`), fmt.Appendf(nil, `"lineage":%s,"replicas"`, lineage), 1)
+	h.must(os.WriteFile(h.recordOf(name), fmt.Appendf(line, "\n%08x\n", crc32.ChecksumIEEE(line)), 0o600))
+	h.startAll()
+	if len(h.node.Losses()) == 0 {
+		h.t.Fatal("the record has counted")
+	}
+	retryCommand(h.t, h.acceptLoss)
+}
+
 // oldFolder replaces the folder of one killed node by a copy from an orderly stop. The others refuse it, and go on without it.
 func (h *stopHistory) oldFolder() {
 	h.t.Log("a kill, and an old folder")
@@ -181,8 +203,8 @@ func (h *stopHistory) oldFolder() {
 	})
 }
 
-// startAndJudge starts the nodes in any order. A shard that lacks a person must have a loss. If nothing was unsaved, none may.
-func (h *stopHistory) startAndJudge(allSaved bool) {
+// startAll starts the nodes in any order, and waits until they have loaded the shards.
+func (h *stopHistory) startAll() {
 	h.t.Helper()
 	restarts := h.node.DirectoryView().Restarts()
 	for _, i := range h.rand.Perm(3) {
@@ -199,6 +221,12 @@ func (h *stopHistory) startAndJudge(allSaved bool) {
 			h.t.Fatalf("%s serves, and still has the record of its last stop: %v", name, err)
 		}
 	}
+}
+
+// startAndJudge starts the nodes. A shard that lacks a person must have a loss. If nothing was unsaved, none may.
+func (h *stopHistory) startAndJudge(allSaved bool) {
+	h.t.Helper()
+	h.startAll()
 	view := h.node.DirectoryView()
 	hasLoss := len(h.node.Losses()) > 0
 	if allSaved && hasLoss {

@@ -154,7 +154,7 @@ func (n *Node) reload(ctx context.Context) error {
 }
 
 // checkNoneIsNewer returns an error if the loader has seen a newer backup than a, as when an old copy of the folder is
-// mounted. Several nodes would load it unattended, and only report a loss, as after any crash.
+// mounted. Several nodes report a loss after every crash, so nobody would notice.
 func (n *Node) checkNoneIsNewer(a *backup.Archive, view *directory.View) error {
 	l := view.Loader
 	if n.OnlyMember() || l == nil || l.Backup == nil {

@@ -48,7 +48,8 @@ func (n *Node) watchBackups(ctx context.Context) {
 			nextCheck = 0
 		case n.Stage() == Ready && (view.Backup != checked || now >= nextCheck):
 			if view.Loader != nil && !view.IsLoader(n.cfg.Name) {
-				_, _ = n.cluster.RequestBackup(ctx) // the former loader may have had a newer one; after a failure, the job saves at its usual time
+				// The former loader may have had a newer backup. After a failure, the job saves at its usual time.
+				_, _ = n.cluster.RequestBackup(ctx)
 			}
 			savedInThisRun := view.Backup != nil && view.Backup.Began >= firstEpoch
 			if _, err = n.checkBackups(ctx, savedInThisRun); err == nil {

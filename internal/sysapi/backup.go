@@ -102,7 +102,7 @@ type SavedBackup struct {
 // BackupComparison answers [BackupsCompare].
 type BackupComparison struct {
 	Changed bool `json:"changed"`          // the backup may lack a change; also true if the node cannot tell
-	Undone  bool `json:"undone,omitempty"` // it may lack a revert or a cancelled erasure, or need a key that a rotation retires, so the next backup is urgent
+	Undone  bool `json:"undone,omitempty"` // the next backup is urgent, after an undo or for a key rotation
 	// UrgentIndex is the directory's log index of the last erasure, restriction, objection, hold, block, revocation, grant update
 	// or confirmation of a new share.
 	UrgentIndex uint64 `json:"urgent_index,omitempty"`
