@@ -66,20 +66,22 @@ func (u *upUser) wantNoRecords(text string, size int) {
 }
 
 // wantWrittenDuringLoss runs the command for the audit log that accept-loss shows, and fails unless it lists the person.
-func (u *upUser) wantWrittenDuringLoss(id string) {
+// It returns that command.
+func (u *upUser) wantWrittenDuringLoss(id string) string {
 	u.Helper()
 	said := u.Shell("cloakroom shards accept-loss" + asOperator + " 2>&1 || true")
 	command := regexp.MustCompile("cloakroom audit query .*").FindString(said)
 	if command == "" || strings.Contains(said, "subjects it had") {
 		u.Fatalf("want one paragraph with a command, got:\n%s", said)
 	}
-	if got := u.Shell(strings.Replace(command, "NAME", "app", 1) + asAuditor); !strings.Contains(got, id) {
+	if got := u.Shell(command + asAuditor); !strings.Contains(got, id) {
 		u.Errorf("%s does not list the lost person:\n%s", command, got)
 	}
-	forRevert, _, _ := strings.Cut(strings.Replace(command, "NAME", "app", 1), " --to ")
+	forRevert, _, _ := strings.Cut(strings.Replace(command, "--changes", "--changes --principal app", 1), " --to ")
 	if got := u.Shell(forRevert + asAuditor); strings.Contains(got, id) {
 		u.Errorf("%s takes a creation for a change:\n%s", forRevert, got)
 	}
+	return command
 }
 
 func TestAMemoryOnlyNodeComesBackFromItsBackups(t *testing.T) {
@@ -116,8 +118,12 @@ func TestAMemoryOnlyNodeComesBackFromItsBackups(t *testing.T) {
 		p.End(syscall.SIGTERM)
 	}
 	p = u.upWith(page[0], "WRITES MAY BE LOST")
-	u.wantWrittenDuringLoss(lost)
+	query := u.wantWrittenDuringLoss(lost)
+	u.fails("cloakroom health"+asOperator, query)
 	u.Shell(page[1])
+	if got := u.Shell(query + asAuditor); !strings.Contains(got, lost) || !strings.Contains(got, cleared) {
+		t.Errorf("after the loss is accepted, %s lacks what app or eraser has written:\n%s", query, got)
+	}
 	if got := u.Shell("cloakroom resolve --field email " + strings.Join([]string{erased, leaving, cleared, lost}, " ") + " || true"); strings.Contains(got, "ada@") {
 		t.Errorf("an erased value is back:\n%s", got)
 	}

@@ -28,6 +28,9 @@ func (l Level) RewrapAfterRestart() bool { return l >= 11 }
 // LoginLinks reports whether the directory of a memory-only cluster records the pseudonym of each login.
 func (l Level) LoginLinks() bool { return l >= 11 }
 
+// AllWritesListed reports whether every node includes new people in the list of all principals' writes.
+func (l Level) AllWritesListed() bool { return l >= 11 }
+
 // PlannedStops reports whether the directory records the nodes that were reported as safe to stop.
 func (l Level) PlannedStops() bool { return l >= 11 }
 

@@ -89,12 +89,13 @@ type Reading struct {
 
 // SeenQuery asks whom a principal has read, or whom an actor has read or changed.
 type SeenQuery struct {
-	Principal string    `json:"principal,omitempty"` // may be empty with Actor
+	Principal string    `json:"principal,omitempty"` // may be empty with Actor or Changes
 	Actor     string    `json:"actor,omitempty"`
 	From      time.Time `json:"from"`
 	To        time.Time `json:"to"`
 	After     string    `json:"after,omitempty"` // Next of the previous page
 	// Changes asks for writes and erasures instead of reads. From and To are then not rounded to whole hours.
+	// Without Principal and Actor, it lists the writes of all principals, including those that created or claimed a person.
 	Changes bool `json:"changes,omitempty"`
 	// Address selects the calls from one IP address. The approval of the whole list covers it.
 	Address string `json:"address,omitempty"`

@@ -50,11 +50,11 @@ func (s LossSummary) Period() string {
 	return "the writes between " + s.From.Format(time.RFC3339) + " and " + s.Until.Format(time.RFC3339)
 }
 
-// AuditCommand returns the command that lists the people whom the principal NAME has written in the period.
+// AuditCommand returns the command that lists the people who were written in the period, also after the loss is accepted.
 func (s LossSummary) AuditCommand() string {
 	from := s.From
 	if from.IsZero() {
 		from = time.Unix(0, 0).UTC()
 	}
-	return fmt.Sprintf("cloakroom audit query --changes --principal NAME --from %s --to %s", from.Format(time.RFC3339), s.Until.Format(time.RFC3339))
+	return fmt.Sprintf("cloakroom audit query --changes --from %s --to %s", from.Format(time.RFC3339), s.Until.Format(time.RFC3339))
 }

@@ -76,8 +76,9 @@ func handleAudit(mux *operator.Mux, service func() *Service) {
 // seen checks a query and a second person's approval of it, and runs it.
 func (s *Service) seen(ctx context.Context, call *operator.Call, q sysapi.SeenQuery) (seen sysapi.Seen, err error) {
 	namesSomebody := cloakroom.ValidName(q.Principal) || q.Actor != ""
-	if !namesSomebody || q.From.IsZero() || q.To.IsZero() {
-		return seen, problem.Malformed("this call needs from, to, and the name of a principal or an actor")
+	listsAllWrites := q.Changes && q.Principal == ""
+	if !(namesSomebody || listsAllWrites) || q.From.IsZero() || q.To.IsZero() {
+		return seen, problem.Malformed("this call needs from, to, and the name of a principal or an actor, or changes")
 	}
 	if q.Address != "" {
 		address, err := netip.ParseAddr(q.Address)

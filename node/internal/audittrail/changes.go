@@ -32,6 +32,16 @@ func isChangeLine(l *audit.Line) bool {
 	return slices.Contains(changeActions, l.Action) && l.Outcome != problem.Outcome(cloakroom.ErrOutcomeUnknown)
 }
 
+// isClaimLine is [isChangeLine] for a claim. It changes no value, but a person whose claim is lost expires.
+func isClaimLine(l *audit.Line) bool {
+	return l.Action == "claim" && l.Outcome != problem.Outcome(cloakroom.ErrOutcomeUnknown)
+}
+
+// listsAllWrites reports whether req asks for everybody who was written, as after a loss. Only a revert is Timed.
+func (req *request) listsAllWrites() bool {
+	return req.Query.Changes && req.Query.Principal == "" && req.Query.Actor == "" && !req.Timed
+}
+
 // Changed is like [Trail.Seen] for the people whom a principal or an actor has changed. It does not round to whole
 // hours.
 func (t *Trail) Changed(ctx context.Context, q sysapi.SeenQuery, after *cloakroom.Pseudonym) sysapi.Seen {
@@ -45,6 +55,7 @@ type changeFinder struct {
 	damage     map[cloakroom.Pseudonym][]Damage
 	unfinished map[[2]string]*intent // keyed by request and action
 	lost       *audit.Span           // if set, the people who were created in it count as changed
+	allWrites  bool                  // creations and claims count too
 }
 
 type intent struct {
@@ -88,7 +99,7 @@ func (f *changeFinder) attach(s *audit.Search) {
 
 // addLine remembers an intent until its outcome comes. It then adds a successful write, and forgets a refused one.
 func (f *changeFinder) addLine(l *audit.Line) {
-	if !isChangeLine(l) {
+	if !isChangeLine(l) && !(f.allWrites && isClaimLine(l)) {
 		return
 	}
 	key := [2]string{l.Request, l.Action}
@@ -143,7 +154,7 @@ func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
 	if l.Effect == audit.EffectNone {
 		return
 	}
-	mayBeLost := f.lost != nil && f.lost.Overlaps(began, l.Time)
+	mayBeLost := f.allWrites || (f.lost != nil && f.lost.Overlaps(began, l.Time))
 	if l.Effect == audit.EffectCreated && !onlyDamaged && !mayBeLost { // a creation is no change
 		return
 	}

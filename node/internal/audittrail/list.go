@@ -67,6 +67,9 @@ func (t *Trail) list(ctx context.Context, q sysapi.SeenQuery, after *cloakroom.P
 	if q.Principal != "" && t.cluster.Directory().PrincipalNamed(q.Principal) == nil {
 		c.gap("", "the cluster knows no principal of this name") // not an error: a recovery can lose a principal
 	}
+	if req.listsAllWrites() && !t.cluster.Directory().Features().AllWritesListed() {
+		c.gap("", "the upgrade is not finished, and nodes of 0.12.0 list no claims, and new people only until a loss is accepted")
+	}
 	seen := sysapi.Seen{
 		People:        make([]sysapi.SeenPerson, len(found.People)),
 		RefusedActors: found.Refused,

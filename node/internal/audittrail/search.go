@@ -27,7 +27,8 @@ func (t *Trail) files() audit.FileSet {
 func (t *Trail) search(ctx context.Context, req *request) *response {
 	found := newMerger(req)
 	changes := newChangeFinder(found)
-	// Only the query that health gives for a loss lists new people. Any other list may be for a revert, which would then
+	changes.allWrites = req.listsAllWrites()
+	// One principal's list has new people only for the period of a loss. Any other may be for a revert, which would then
 	// look for a backup from before their creation.
 	if lost := lostSpan(t.cluster.Directory()); lost != nil && lost.To.Equal(req.Query.To) && !req.Timed {
 		changes.lost = lost

@@ -44,8 +44,11 @@ may be more. --address lists only the calls from one, and needs no further appro
 With --changes, they instead list the people whom the principal or actor has written,
 erased or scheduled for erasure, as CSV that 'backup revert' reads. An action marked
 with "?" began, but the log shows no outcome, so it may have taken effect. --to is
-optional with --changes. New people are listed only by the query that 'health' gives
-after a loss in memory, and only until that loss is accepted.
+optional with --changes. These lists leave out new people.
+
+--changes without --principal and --actor lists everybody who was written in that time,
+by any principal, including new people. After a loss in memory, 'health' prints this
+query for the writes that may be missing.
 
 An actor is the person on whose behalf a service says that it calls. Cloakroom cannot
 check that. --actor must match exactly. A marker in --actor is converted to its
@@ -63,7 +66,7 @@ func queryCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var subject, principal, actor, address, fromText, toText string
 	var exact, changes bool
 	c := &cobra.Command{
-		Use:   "query (--subject ID | --principal NAME | --actor ACTOR) [--from TIME --to TIME]",
+		Use:   "query (--subject ID | --principal NAME | --actor ACTOR | --changes) [--from TIME --to TIME]",
 		Short: "Show a person's history, or whom a principal or an actor has read or changed",
 		Long:  queryHelp,
 		Args:  cobra.NoArgs,
@@ -94,10 +97,10 @@ func queryCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		id, badSubject := idtext.ParseTyped([]byte(subject))
 		_, badAddress := netip.ParseAddr(address)
 		switch {
-		case subject != "" && principal != "", subject == "" && principal == "" && actor == "":
-			return cli.Usagef("want either --subject or --principal, or --actor")
+		case subject != "" && principal != "", subject == "" && principal == "" && actor == "" && !changes:
+			return cli.Usagef("want either --subject or --principal, or --actor, or --changes")
 		case subject != "" && changes:
-			return cli.Usagef("--changes needs --principal or --actor: --subject always shows changes")
+			return cli.Usagef("--changes does not go with --subject, which always shows changes")
 		case subject != "" && badSubject != nil:
 			return cli.Usagef("--subject: %w", badSubject)
 		case address != "" && subject != "":
@@ -108,6 +111,8 @@ func queryCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 			return badFrom
 		case badTo != nil:
 			return badTo
+		case changes && from.IsZero():
+			return cli.Usagef("--changes needs --from")
 		case subject == "" && (from.IsZero() || to.IsZero()):
 			return missingTime(c, from)
 		case !to.IsZero() && !from.Before(to):

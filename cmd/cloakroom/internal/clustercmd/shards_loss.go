@@ -120,7 +120,7 @@ func printLossInMemory(env *cli.Env, sum sysapi.LossSummary) error {
 	}
 	_, err := fmt.Fprintf(env.Out, "%s may have lost %s.\n"+
 		"Of %d subjects at the last count, %d were kept, but that count may lack the latest writes.\n"+
-		"Before you accept, an auditor can list the people who were written then, for each principal that writes:\n\n    %s\n\n",
+		"An auditor can list the people who were written then, also after you have accepted:\n\n    %s\n\n",
 		shards, sum.Period(), sum.Had, sum.Kept, sum.AuditCommand())
 	if err == nil && sum.From.IsZero() {
 		_, err = fmt.Fprint(env.Out, "If you have a backup, restore from it first, as docs/operate/recovery.md says.\n\n")

@@ -66,7 +66,7 @@ func (m *memoryNotice) lossText(acceptCommand string) string {
 	text := "WRITES MAY BE LOST. "
 	if m.Lost.HasPeriod() {
 		text += "That concerns " + m.Lost.Period() + ".\n" +
-			"With auditor.token, this lists the people whom the principal NAME, such as app, has written then:\n\n    " + m.Lost.AuditCommand() + "\n\n"
+			"With auditor.token, this lists the people who were written then:\n\n    " + m.Lost.AuditCommand() + "\n\n"
 	}
 	return text + "Until you accept the loss, `health` fails, and unknown pseudonyms, unknown logins and new\n" +
 		"unique values get 503. docs/start/memory-only.md says what to do first. Then run:\n\n    " + acceptCommand + "\n"
