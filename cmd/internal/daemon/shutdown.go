@@ -57,5 +57,8 @@ func (s *server) awaitBackup(began time.Time) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+	if s.flags.Stopping == nil { // the job of up has ended by now
+		s.node.AwaitBackupJob(ctx)
+	}
 	return s.node.AwaitBackup(ctx, s.flags.SaveBackup)
 }

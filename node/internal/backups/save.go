@@ -34,6 +34,7 @@ type Saver struct {
 	Setup   map[string]string // see [backup.Manifest]
 
 	reports sync.Map // the last [sysapi.BackupStore] that this node has received, by ID and name
+	job     jobTracker
 }
 
 // CheckBackup returns the reason why the cluster cannot give a backup, or nil.
@@ -51,6 +52,8 @@ var errChanged = cloakroom.Because(cloakroom.ErrUnavailable,
 // schema are at least as new as the shards. A person lives in one shard, so the shards need not be saved at the same
 // moment.
 func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.BackupOrder) error {
+	s.job.beginBackup()
+	defer s.job.endBackup()
 	c := s.Node.Cluster
 	c.CatchUp() // for the shares in force; a node whose disk has failed cannot catch up, and must still give a backup
 	ring := s.Keys.Keyring()
@@ -179,9 +182,10 @@ func (s *Saver) Compare(saved sysapi.SavedBackup) (sysapi.BackupComparison, erro
 	if err != nil {
 		return sysapi.BackupComparison{Changed: true}, err
 	}
+	s.job.noteComparison(m.Began)
 	changed := m.Lineage != c.Directory().Lineage.ID || c.ChangedSince(m.Indexes)
-	if c.Directory().LoadsBackups() && c.UndoneSince(m.Indexes) {
-		changed = true // a stopping node may wait for a new backup, because it lacks some shards and cannot judge them
+	if c.Directory().KeepsShardsInMemory() && c.UndoneSince(m.Indexes) {
+		changed = true // an import, or a stopping node that lacks some shards, may wait for a new backup
 	}
 	outdated := c.Directory().RotationOutdates(m.Began) // the job then saves at once, so the rotation need not wait
 	return sysapi.BackupComparison{
