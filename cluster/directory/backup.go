@@ -200,7 +200,7 @@ func RestoredGeneration(at int64) uint32 {
 func (m *Machine) MergeLedger(other *Machine) error {
 	view := m.Load()
 	for e := range other.Erasures() {
-		if m.ledger.has(e.appendRows(nil)[0]) {
+		if e.Revertible || m.ledger.has(e.appendRows(nil)[0]) {
 			continue
 		}
 		if len(e.Fields) > 0 && int(e.Shard) < len(view.Shards) {

@@ -39,6 +39,9 @@ type Erasure struct {
 	// Empty holds Fields, and the subject's other fields that have no value after the erasure. If it is set, the erased fields
 	// share one row of the ledger instead of taking one each. It needs cluster level 4.
 	Empty FieldSet
+	// Revertible marks fields that a write has only cleared. A load after a loss in memory clears them again, but a revert or
+	// a restore may bring their values back. It needs cluster level 11.
+	Revertible bool
 }
 
 // recordJSON is the JSON form of RecordErasures.
@@ -56,13 +59,14 @@ type erasureJSON struct {
 	Version    uint64                  `json:"version,omitempty,string"`
 	Domain     cloakroom.Domain        `json:"domain,omitempty"`
 	Empty      FieldSet                `json:"empty,omitempty,string"`
+	Revertible bool                    `json:"revertible,omitempty"`
 }
 
 // MarshalJSON writes the subjects in hex.
 func (c RecordErasures) MarshalJSON() ([]byte, error) {
 	wire := recordJSON{make([]erasureJSON, len(c.Entries))}
 	for i, e := range c.Entries {
-		wire.Entries[i] = erasureJSON{ID(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At, binary.BigEndian.Uint64(e.Version[:]), e.Domain, e.Empty}
+		wire.Entries[i] = erasureJSON{ID(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At, binary.BigEndian.Uint64(e.Version[:]), e.Domain, e.Empty, e.Revertible}
 	}
 	return json.Marshal(wire)
 }
@@ -75,7 +79,7 @@ func (c *RecordErasures) UnmarshalJSON(text []byte) error {
 	}
 	c.Entries = make([]Erasure, len(wire.Entries))
 	for i, e := range wire.Entries {
-		c.Entries[i] = Erasure{cloakroom.RecordToken(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At, cloakroom.Version{}, e.Domain, e.Empty}
+		c.Entries[i] = Erasure{cloakroom.RecordToken(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At, cloakroom.Version{}, e.Domain, e.Empty, e.Revertible}
 		binary.BigEndian.PutUint64(c.Entries[i].Version[:], e.Version)
 	}
 	return nil
@@ -95,6 +99,8 @@ func (e *Erasure) Fault(v *View) string {
 		return "the index is missing"
 	case e.At < 0 || e.At >= maxAt:
 		return "the time is out of range"
+	case e.Revertible && (len(e.Fields) == 0 || e.Empty != 0 || !v.Features().RevertibleRows()):
+		return "only single fields are revertible, from level 11 on"
 	case len(e.Fields) > cloakroom.MaxFields:
 		return fmt.Sprintf("more than %d fields", cloakroom.MaxFields)
 	}
@@ -151,6 +157,9 @@ func (e *Erasure) appendRows(rows []row) []row {
 	}
 	rows = slices.Grow(rows, len(e.Fields))
 	for _, f := range e.Fields {
+		if e.Revertible {
+			f |= revertibleBit
+		}
 		rows = append(rows, e.row(f))
 	}
 	return rows

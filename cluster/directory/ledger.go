@@ -37,6 +37,10 @@ const (
 	keyBytes    = 24
 )
 
+// revertibleBit is set in the field number of a row with [Erasure.Revertible]. Such a row thus has a key of its own, and never
+// replaces the row of a field that was erased for good.
+const revertibleBit cloakroom.FieldNumber = 1 << 15
+
 // row returns the row of e for a field.
 func (e *Erasure) row(f cloakroom.FieldNumber) (r row) {
 	copy(r[:], e.Subject[:])
@@ -65,7 +69,8 @@ func (r *row) erasure() Erasure {
 	if f := r.field(); f == sharedRow {
 		e.Fields, e.Version = r.shared().numbers(), cloakroom.Version{}
 	} else if f != cloakroom.SubjectField {
-		e.Fields = []cloakroom.FieldNumber{f}
+		e.Fields = []cloakroom.FieldNumber{f &^ revertibleBit}
+		e.Revertible = f&revertibleBit != 0
 	}
 	return e
 }

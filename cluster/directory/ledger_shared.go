@@ -18,7 +18,7 @@ const sharedRow cloakroom.FieldNumber = math.MaxUint16
 // FieldSet is a set of declared fields. Its lowest bit is [cloakroom.FirstField].
 type FieldSet uint64
 
-// FieldSetOf returns the set of the fields.
+// FieldSetOf returns the set of the fields. It leaves out numbers with [revertibleBit], so their rows are never shared.
 func FieldSetOf(fields ...cloakroom.FieldNumber) (s FieldSet) {
 	for _, f := range fields {
 		s |= 1 << (f - cloakroom.FirstField)

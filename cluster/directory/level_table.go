@@ -55,7 +55,7 @@ var memberLevels = map[string]byLevel{
 	"DropCanary":       {1: "Name"},
 	"DropReplica":      {0: "Group ID"},
 	"EndOldTokens":     {1: "Name By"},
-	"Erasure":          {0: "Subject Fields Shard Generation Index At", 1: "Version Domain", 4: "Empty"},
+	"Erasure":          {0: "Subject Fields Shard Generation Index At", 1: "Version Domain", 4: "Empty", 11: "Revertible"},
 	"ExchangeCode":     {1: "Code Credential At"},
 	"Field":            {0: "Number Name Type Purposes MaxRetention MaxBytes Retired", 1: "Lines RetentionFrom Cuts Undated", 2: "Search Unique Unchecked RestoreUntil Protection KDF", 3: "Compare Region"},
 	"Flag":             {1: "Slot Token Kind Since Purpose", 2: "First", 4: "Due", 5: "Issuer", 11: "Taken By"},

@@ -34,6 +34,9 @@ func (l Level) AllWritesListed() bool { return l >= 11 }
 // PlannedStops reports whether the directory records the nodes that were reported as safe to stop.
 func (l Level) PlannedStops() bool { return l >= 11 }
 
+// RevertibleRows reports whether the ledger can record cleared fields whose values a revert may bring back.
+func (l Level) RevertibleRows() bool { return l >= 11 }
+
 // OtherHistoryFiles reports whether every node accepts a report on a folder that names the backups of another history.
 func (l Level) OtherHistoryFiles() bool { return l >= 11 }
 

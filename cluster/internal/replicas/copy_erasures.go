@@ -16,10 +16,13 @@ func (rs *Manager) ApplyErasures(p *Copy, shard cloakroom.ShardID, dirState *dir
 		declared = append(declared, f.Number)
 	}
 	applied := p.Stats().Applied
+	loss := dirState.Load().Shards[shard].Loss
+	goesBack := loss != nil && !loss.InMemory() // an operator has chosen an earlier state, perhaps to undo a mistake
 	for e := range dirState.Erasures() {
 		var err error
 		switch {
 		case e.Shard != shard:
+		case e.Revertible && goesBack:
 		case len(e.Fields) == 0:
 			err = rs.eraseSubject(p, &e, declared)
 		case e.Generation > p.generation || e.Generation == p.generation && e.Index > applied:

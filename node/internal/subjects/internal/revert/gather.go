@@ -192,7 +192,7 @@ func (g *gatherer) readLedger(ctx context.Context) error {
 	}
 	people := byToken(g.people)
 	for e := range ledger {
-		if p := people[e.Subject]; p != nil {
+		if p := people[e.Subject]; p != nil && !e.Revertible {
 			p.ledger.person = p.ledger.person || len(e.Fields) == 0
 			for _, v := range p.fields {
 				if v.Encrypted != nil && slices.Contains(e.Fields, v.Field.Number) && g.backupOf(v.Token).Lacks(&e) {

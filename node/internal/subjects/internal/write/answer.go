@@ -37,6 +37,9 @@ func (w *write) answer(ctx context.Context, err error) error {
 		err = w.keepLogin(ctx)
 	}
 	if err == nil {
+		err = w.recordCleared(ctx)
+	}
+	if err == nil {
 		err = w.renewHolds(ctx)
 		w.linkNewSecondary(ctx)
 		w.renew(ctx)
@@ -176,7 +179,7 @@ func (w *write) confirmRemovals(ctx context.Context) error {
 	if removed == (policy.Fields{}) || len(w.at) == 0 || onlyMoved {
 		return nil
 	}
-	if w.caller.OnlySchedules() { // no ledger row, so that a backup can still undo this caller's removals
+	if w.caller.OnlySchedules() { // at most a revertible row, so that a backup can still undo this caller's removals
 		return w.Store.ConfirmErasure(ctx, w.at[0])
 	}
 	// The shard's time lags, and the replacement of a source compares this time with the receipts of another person.

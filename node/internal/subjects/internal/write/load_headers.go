@@ -65,6 +65,15 @@ func (w *write) readOldHeaders(ctx context.Context) error {
 			for j := range d.values {
 				v := &d.values[j]
 				v.header, v.replaces = v.field.LiveHeader(m.records.At(next[d.shard]), m.records.Time)
+				if v.replaces && w.recordsCleared(d) {
+					d.hadValue.Add(v.field.Number)
+				}
+				next[d.shard]++
+			}
+			for number := range w.droppedToRecord(d) {
+				if m.records.At(next[d.shard]) != nil {
+					d.hadValue.Add(number)
+				}
 				next[d.shard]++
 			}
 		}
@@ -116,6 +125,17 @@ func (m *headerScratch) ask(w *write) error {
 				continue
 			}
 			token, err := w.space.token(w.Records, d.values[j].field.Number, i)
+			if err != nil {
+				return err
+			}
+			shards[d.shard] = append(shards[d.shard], token)
+			total++
+		}
+		if !w.replaces(i) {
+			continue
+		}
+		for number := range w.droppedToRecord(d) {
+			token, err := w.space.token(w.Records, number, i)
 			if err != nil {
 				return err
 			}

@@ -116,6 +116,7 @@ type draft struct {
 	replacesAll bool          // the command is a put that may replace a stored subject
 	dropped     policy.Fields // the fields without a value that such a put removes; the request alone decides them
 	cleared     policy.Fields // the fields that the command removes
+	hadValue    policy.Fields // fields in which an attempt has found a value; set only if [write.recordsCleared]
 
 	foundNoRecord bool // the shard had no record under the pseudonym, not even an expired one
 
