@@ -1424,6 +1424,50 @@ paths:
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
         "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/backup:
+    get:
+      operationId: getBackupState
+      tags: [system]
+      summary: "How far the backups of a memory-only cluster reach"
+      description: "Needs the action `deposit` or `update`. A node of 0.12.0 answers 404."
+      parameters:
+        - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
+      responses:
+        "200":
+          description: "The state of the backups."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/BackupState" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+    post:
+      operationId: requestBackup
+      tags: [system]
+      summary: "Ask a memory-only cluster for a backup"
+      description: "Needs the action `deposit` or `update`. It does not wait for the backup. A node takes one such request a second."
+      parameters:
+        - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
+      responses:
+        "200":
+          description: "The state of the backups."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/BackupState" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
   /v1/token:
     get:
       operationId: lookUpToken
@@ -2602,6 +2646,16 @@ components:
       required: [principal]
       properties:
         principal: { type: string }
+    BackupState:
+      type: object
+      additionalProperties: false
+      required: [memory_only, has_backups, saved, restarts]
+      properties:
+        memory_only: { type: boolean, description: "The nodes keep people only in memory. Otherwise the other members are false or 0." }
+        has_backups: { type: boolean, description: "A node loads backups, or a job saves them." }
+        saved: { type: integer, description: "Grows with each backup. Once it has reached a request's `requested`, a backup has every earlier write." }
+        requested: { type: integer, description: "Only in the answer to a request, if the cluster has backups." }
+        restarts: { type: integer, description: "Grows when a shard is lost. If it has changed since your first write, writes may be missing." }
     TokenInfo:
       type: object
       additionalProperties: false

@@ -68,11 +68,11 @@ func TestAWriteThatClearsNoValueAddsNothingToTheLedger(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s, b := startClearingCluster(t, 1)
 		d := s.upsert(201, loginWith("ada", ""))
-		before := s.node.Cluster().UrgentIndex()
+		before := s.node.LedgerRows()
 		s.upsert(200, loginWith("ada", ""))
 		b.patch(d, `{"fields":{"email":null}}`)
-		if got := s.node.Cluster().UrgentIndex(); got != before {
-			t.Errorf("the directory has recorded an erasure at index %d", got)
+		if got := s.node.LedgerRows(); got != before {
+			t.Errorf("the ledger has %d rows, want %d", got, before)
 		}
 	})
 }

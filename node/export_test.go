@@ -138,6 +138,9 @@ func (n *Node) CountExpiring() {
 // Pool returns the memory pool for requests.
 func (n *Node) Pool() *securemem.Pool { return n.memory.Pool() }
 
+// LedgerRows returns the number of rows in the ledger of erasures.
+func (n *Node) LedgerRows() int { return n.cluster.Status().Erasures }
+
 func (n *Node) TurnStats() api.TurnStats { return n.turns.Stats() }
 
 // Arena returns the record memory.

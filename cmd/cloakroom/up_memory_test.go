@@ -92,7 +92,10 @@ func TestAMemoryOnlyNodeComesBackFromItsBackups(t *testing.T) {
 	for i := range people {
 		rows += fmt.Sprintf("%d,\"{\"\"street\"\":\"\"%s\"\"}\"\n", i, strings.Repeat("Birch ", size/6))
 	}
-	u.Shell("cloakroom import " + upuser.WriteText(t, u.Home, "people.csv", rows) + " --key key --out map.csv")
+	said := u.Shell("cloakroom import " + upuser.WriteText(t, u.Home, "people.csv", rows) + " --key key --out map.csv 2>&1")
+	if !strings.Contains(said, "A backup has these people") {
+		t.Errorf("the import has not waited for a backup:\n%s", said)
+	}
 	kept, erased, leaving, cleared := u.deposit(), u.deposit(), u.deposit(), u.deposit()
 	p.End(syscall.SIGTERM)
 	u.wantNoRecords("Birch", people*size/2)

@@ -294,6 +294,10 @@ func (f *fakeService) LookUpToken(_ context.Context, req *Request) ([]byte, erro
 	return []byte(`{"principal":"app","actions":["read"],"fields":["name"],"require_actor":false}`), f.called(req)
 }
 
+func (f *fakeService) BackupState(_ context.Context, req *Request, _ bool) ([]byte, error) {
+	return []byte(`{"memory_only":true,"has_backups":true,"saved":7,"restarts":0}`), f.called(req)
+}
+
 func (f *fakeService) PublicKeys() ([]byte, error) { return []byte(`{"keys":[]}`), nil }
 
 func (f *fakeService) Status(_ context.Context, req *Request) ([]byte, error) {

@@ -95,6 +95,8 @@ func goodCalls() []goodCall {
 		{"PUT", "/v1/schema", `{"fields":[]}`, nil, 200},
 		{"POST", "/v1/token", "", []string{"Cloakroom-Token-Hash: sha256:" + strings.Repeat("0", 64)}, 200},
 		{"GET", "/v1/token", "", nil, 200},
+		{"GET", "/v1/backup", "", nil, 200},
+		{"POST", "/v1/backup", "", nil, 200},
 		{"GET", "/v1/keys", "", nil, 200},
 		{"GET", "/v1/sys/status", "", nil, 200},
 		{"GET", "/livez", "", nil, 200},

@@ -174,6 +174,8 @@ func (x *exchange) findResource(path string) *resource {
 		return &schemaResource
 	case "/v1/token":
 		return &tokenResource
+	case "/v1/backup":
+		return &backupResource
 	case "/v1/keys":
 		return &keysResource
 	case "/v1/sys/status":

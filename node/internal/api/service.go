@@ -88,6 +88,9 @@ type Service interface {
 	// LookUpToken returns, as JSON, the caller's principal and what its token may do.
 	LookUpToken(ctx context.Context, req *Request) ([]byte, error)
 
+	// BackupState returns, as JSON, how far the backups of a memory-only cluster reach. With request, it asks for a new one.
+	BackupState(ctx context.Context, req *Request, request bool) ([]byte, error)
+
 	// Refused audits a request that the server refused before it called the service. req.Caller is nil if the
 	// caller is unknown. call is this package's name for the call. If Refused returns an error, the server
 	// sends that instead of why.

@@ -20,6 +20,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cloakroom/cluster"
@@ -98,6 +99,8 @@ type Service struct {
 	expiring   *expiry.Counter
 
 	memoryOnly, loadsBackups bool // see [Config]
+
+	nextBackupRequest atomic.Int64 // the uptime before which this node asks for no further backup
 
 	reads       reads
 	grantLimits access.BrowserGrantLimiter

@@ -64,6 +64,9 @@ imported, and the exit code is 1. With --strict the file is checked first, and
 nothing is written if a row is bad. Only the server checks the types of values: a
 row that it refuses stops a strict import at that point.
 
+In a memory-only cluster, the import ends when a backup has its people. If none has them
+after two minutes, the exit code is 1.
+
 A sealed field needs --public-key FIELD=FILE for each reader, and with --issuer also
 --context-column. For slow fields, give --addr several nodes, separated by commas.`,
 		Args: cli.WantArgs(1, "want the file to import, - for standard input"),
@@ -133,6 +136,10 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 		cfg.Update = nodes[0].Change
 		warnOfChangeBudget(env.Err, file)
 	}
+	backup, err := newBackupWait(ctx, nodes[0])
+	if err != nil {
+		return err
+	}
 	report, err := newRejects(f.rejects)
 	if err != nil {
 		return err
@@ -144,7 +151,24 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 		return errors.Join(err, closeOut())
 	}
 	cli.SurviveBrokenPipes()
-	return errors.Join(importRun(ctx, env, cfg, report), closeOut(), report.close())
+	stored, err := importRun(ctx, env, cfg, report)
+	err = errors.Join(err, closeOut(), report.close())
+	if !stored {
+		return err
+	}
+	return errors.Join(err, awaitBackup(ctx, env, &cfg, backup))
+}
+
+// awaitBackup ends an import whose rows a backup may still lack.
+func awaitBackup(ctx context.Context, env *cli.Env, cfg *importer.Config, backup *backupWait) error {
+	notes := env.Err
+	if env.JSON && cfg.Out == env.Out { // standard error must stay JSON
+		notes = io.Discard
+	}
+	if err := backup.await(ctx, notes); err != nil {
+		return &cli.PartialError{Err: err}
+	}
+	return nil
 }
 
 // maxKeylessPipe is how many bytes of a pipe an import without a key keeps in memory.
@@ -238,11 +262,11 @@ func rowsName(path string) string {
 	return path
 }
 
-// importRun runs the import and prints its summary.
-func importRun(ctx context.Context, env *cli.Env, cfg importer.Config, report *rejects) error {
+// importRun runs the import and prints its summary. stored says that this run or an earlier one may have stored a row.
+func importRun(ctx context.Context, env *cli.Env, cfg importer.Config, report *rejects) (stored bool, _ error) {
 	imp, err := importer.New(cfg)
 	if err != nil {
-		return err
+		return false, err
 	}
 	began := time.Now()
 	stop := func() {}
@@ -252,6 +276,8 @@ func importRun(ctx context.Context, env *cli.Env, cfg importer.Config, report *r
 	summary, err := imp.Run(ctx)
 	stop()
 	took := time.Since(began)
+	wrote := summary.Deposited > 0 || summary.Updated > 0 || summary.Unknown > 0 || summary.Tied > 0
+	stored = wrote || summary.Skipped > 0 || summary.Restored > 0 || summary.Linked > 0
 	report.print(env.Err)
 	if env.JSON {
 		w := env.Out
@@ -259,7 +285,7 @@ func importRun(ctx context.Context, env *cli.Env, cfg importer.Config, report *r
 			w = env.Err
 		}
 		if err2 := cli.PrintJSON(w, summary); err2 != nil {
-			return err2
+			return stored, err2
 		}
 	} else if summary.Read > 0 || err == nil {
 		printImported(env.Err, summary, took, cfg.Update != nil)
@@ -267,10 +293,10 @@ func importRun(ctx context.Context, env *cli.Env, cfg importer.Config, report *r
 	if line := imp.StoppedAt(); line > 0 && !(env.JSON && cfg.Out == env.Out) { // in that case standard error must stay JSON
 		printStopped(env.Err, line, &cfg, err)
 	}
-	if err != nil && (summary.Deposited > 0 || summary.Updated > 0 || summary.Unknown > 0 || summary.Tied > 0) {
-		return &cli.PartialError{Err: err}
+	if err != nil && wrote {
+		return stored, &cli.PartialError{Err: err}
 	}
-	return err
+	return stored, err
 }
 
 // importOut opens the map, the file that receives the pseudonyms, and sets it in cfg.
