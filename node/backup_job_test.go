@@ -3,7 +3,6 @@ package node_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -28,28 +27,27 @@ func TestANodeWithADiskWaitsForALastBackupOnlyWhileItsJobRuns(t *testing.T) {
 		{name: "nothing to save", wantBackups: 1, within: time.Second},
 		{name: "the job has stopped", writes: true, jobStops: true, wantBackups: 1, within: 6 * time.Second},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				h := newCluster(t, options{nodes: 1, shards: 2, disk: "continuous"}).nodes["n1"]
-				disk := new(backupDisk)
-				disk.save(h)
-				stop := disk.runJob(t, h)
-				defer stop()
-				time.Sleep(3 * time.Second) // on the fake clock: the job has called once
-				if c.jobStops {
-					stop()
-				}
-				if c.writes {
-					h.callWithRetry("POST", "/v1/subjects", ada).want(t, 201, "")
-				}
-				if took := h.awaitJob(); took > c.within {
-					t.Errorf("the stop took %v, want at most %v", took, c.within)
-				}
+		runBubble(t, c.name, func(t *testing.T) {
+			s := newCluster(t, options{nodes: 1, shards: 2, disk: "continuous"})
+			h := s.testNode
+			disk := new(backupDisk)
+			disk.save(h)
+			stop := disk.runJob(t, h)
+			defer stop()
+			s.pause(3 * time.Second) // the job has called once
+			if c.jobStops {
 				stop()
-				if got := len(disk.backups); got != c.wantBackups {
-					t.Errorf("got %d backups, want %d", got, c.wantBackups)
-				}
-			})
+			}
+			if c.writes {
+				h.callWithRetry("POST", "/v1/subjects", ada).want(t, 201, "")
+			}
+			if took := h.awaitJob(); took > c.within {
+				t.Errorf("the stop took %v, want at most %v", took, c.within)
+			}
+			stop()
+			if got := len(disk.backups); got != c.wantBackups {
+				t.Errorf("got %d backups, want %d", got, c.wantBackups)
+			}
 		})
 	}
 }
