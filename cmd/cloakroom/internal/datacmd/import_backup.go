@@ -22,6 +22,10 @@ const (
 var errShardLost = errors.New("a shard was lost during the import, so people may be missing: keep the file, " +
 	"and see \"Restore people after a loss\" in docs/use/import-export.md")
 
+var errNoBackup = errors.New("the people are stored, but no backup has them yet, so a crash would lose them: " +
+	"keep the file, and run `cloakroom backup save` into the folder of the backups; " +
+	"`cloakroom health --backups` says what fails")
+
 // backupServer is the part of [client.Client] that [backupWait] needs.
 type backupServer interface {
 	BackupState(context.Context) (client.BackupState, error)
@@ -38,7 +42,8 @@ type backupWait struct {
 // A token that may not write gets a better error from its first row.
 func newBackupWait(ctx context.Context, server backupServer) (*backupWait, error) {
 	state, err := server.BackupState(ctx)
-	if p, ok := errors.AsType[*client.Problem](err); ok && (p.Status == http.StatusNotFound || p.Status == http.StatusForbidden) {
+	p, refused := errors.AsType[*client.Problem](err)
+	if refused && (p.Status == http.StatusNotFound || p.Status == http.StatusForbidden) {
 		return &backupWait{}, nil
 	}
 	if err != nil {
@@ -85,8 +90,7 @@ func (b *backupWait) poll(ctx context.Context) error {
 			}
 		}
 		if wait.For(ctx, backupPollInterval) != nil {
-			return errors.Join(errors.New("the people are stored, but no backup has them yet, so a crash would lose them: "+
-				"keep the file, and run `cloakroom backup save` into the folder of the backups; `cloakroom health --backups` says what fails"), err)
+			return errors.Join(errNoBackup, err)
 		}
 	}
 }
