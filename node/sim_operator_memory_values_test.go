@@ -32,17 +32,14 @@ func (c *valueChecks) storeEmails(count int) {
 	}
 }
 
-// change signs new people in, and clears an email.
+// change signs new people in, and clears an email by leaving it out, which is no erasure.
 func (c *valueChecks) change() {
 	for range siteShards {
 		c.logins = append(c.logins, c.signIn(len(c.logins)))
 	}
-	if c.backups.none && len(c.cleared) > 0 {
-		return // the others may be lost
-	}
 	id := c.withEmail[len(c.cleared)]
 	c.mustCall("clearing an email", func(ctx context.Context, api *client.Client) error {
-		_, err := api.Patch(ctx, id, "", client.Fields{"email": client.Null()})
+		_, err := api.Put(ctx, client.Subject{ID: id, Fields: client.Fields{"display_name": client.Text(siteName)}})
 		return err
 	})
 	c.cleared = append(c.cleared, id)
