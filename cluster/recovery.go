@@ -69,8 +69,9 @@ func (c *Cluster) CopiesWithoutVote(ctx context.Context) []cloakroom.ShardID {
 	return c.bootstrap.Recoverer.CopiesWithoutVote(ctx)
 }
 
-// HasStrandedShards reports whether a shard in memory has lost its majority for good, and is due for [Cluster.ContinueFromCopies].
-// Call it regularly, because the wait for the shard's leases begins with the first call that finds it so.
+// HasStrandedShards reports whether a shard in memory has lost its majority for good, and is due for
+// [Cluster.ContinueFromCopies]. Call it regularly, because the wait for the shard's leases begins with the first call
+// that finds it so.
 func (c *Cluster) HasStrandedShards(ctx context.Context) bool {
 	return c.bootstrap.Recoverer.HasStrandedShards(ctx)
 }
@@ -78,8 +79,8 @@ func (c *Cluster) HasStrandedShards(ctx context.Context) bool {
 // Saved describes the newest backup, for a comparison with the copies in memory.
 type Saved = bootstrap.Saved
 
-// ContinueFromCopies restarts each stranded shard from its newest copy, unless the backup is newer. saved is nil if the backups cannot
-// be read. It reports whether a shard is left for [Cluster.ReloadLostShards].
+// ContinueFromCopies restarts each stranded shard from its newest copy, unless the backup is newer. saved is nil if
+// the backups cannot be read. It reports whether a shard is left for [Cluster.ReloadLostShards].
 func (c *Cluster) ContinueFromCopies(ctx context.Context, saved *Saved) (needsBackup bool, err error) {
 	return c.bootstrap.Recoverer.ContinueFromCopies(ctx, saved)
 }

@@ -51,5 +51,6 @@ func (n *Node) installKeys(ring *keyring.Keyring, byCustodians bool) error {
 	return n.keys.Install(ring, byCustodians)
 }
 
-// NeedsUnseal reports whether this node was down for too long, and the nodes that have the keys are too few to admit it.
+// NeedsUnseal reports whether this node was down for too long, and the nodes that have the keys are too few to admit
+// it.
 func (n *Node) NeedsUnseal() bool { return n.taker.NeedsUnseal() }

@@ -45,7 +45,8 @@ func (n *Node) stageNewKeys(ctx context.Context, from cluster.Recovery, to *sysa
 		if view.LoaderIsMember() {
 			advice += ", or give " + view.Loader.Node + " the new keys"
 		}
-		return nil, nil, fmt.Errorf("the people are only in memory, and no backup has the new keys, so this node's next stop would lose them: %s", advice)
+		return nil, nil, fmt.Errorf("the people are only in memory, and no backup has the new keys, "+
+			"so this node's next stop would lose them: %s", advice)
 	}
 	made := new(sysapi.NewKeys)
 	p, err := n.newSecrets(view, to, made)

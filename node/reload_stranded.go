@@ -8,7 +8,8 @@ import (
 	"cloakroom/internal/backup"
 )
 
-// reviveStranded restarts the shards that have lost most of their replicas, each from the newer of its best copy and the backup.
+// reviveStranded restarts the shards that have lost most of their replicas, each from the newer of its best copy and
+// the backup.
 func (n *Node) reviveStranded(ctx context.Context) error {
 	saved, failure := n.newestSaved(ctx)
 	needsBackup, err := n.cluster.ContinueFromCopies(ctx, saved)

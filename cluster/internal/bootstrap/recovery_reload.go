@@ -78,8 +78,9 @@ type Reload struct {
 	Indexes  []uint64 // by shard, the log index up to which it has every entry
 }
 
-// Reload restarts the [Recoverer.LostShards] from a backup, on this node, and also the stranded shards whose copies are older.
-// Each gets a loss, unless the backup is complete, or the records of an orderly stop show that it has all writes of that shard.
+// Reload restarts the [Recoverer.LostShards] from a backup, on this node, and also the stranded shards whose copies
+// are older. Each gets a loss, unless the backup is complete, or the records of an orderly stop show that it has all
+// writes of that shard.
 func (rc *Recoverer) Reload(ctx context.Context, from Reload) error {
 	view := rc.local.Directory() // the directory refuses to restart a shard that has changed since this view
 	lost := rc.lostShards(ctx, view)

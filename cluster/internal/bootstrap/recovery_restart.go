@@ -47,7 +47,8 @@ func (rc *Recoverer) RestartLostShards(ctx context.Context) bool {
 	defer cancel()
 	for i := range view.Shards {
 		g := directory.ShardGroup(view.Shards[i].ID)
-		lost := isLostInMemory(view, &view.Shards[i]) && !rc.MayServe(m, term, view, g) && !rc.mayHaveCopy(asking, view, g)
+		ended := isLostInMemory(view, &view.Shards[i]) && !rc.MayServe(m, term, view, g)
+		lost := ended && !rc.mayHaveCopy(asking, view, g)
 		if !lost && !slices.Contains(empty, view.Shards[i].ID) {
 			continue
 		}

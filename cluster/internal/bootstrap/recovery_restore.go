@@ -74,7 +74,8 @@ func (rc *Recoverer) planRestore(p *Plan, file string, generation uint32) error 
 			Index:      part.Index,
 			Subjects:   int64(part.Subjects),
 		}
-		p.Shards = append(p.Shards, Finding{Shard: s.ID, Node: rc.local.Name, Backup: file, Had: subjectsBeforeLoss(p.dirState, s), Copy: saved})
+		had := subjectsBeforeLoss(p.dirState, s)
+		p.Shards = append(p.Shards, Finding{Shard: s.ID, Node: rc.local.Name, Backup: file, Had: had, Copy: saved})
 	}
 	return nil
 }

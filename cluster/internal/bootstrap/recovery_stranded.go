@@ -14,10 +14,11 @@ import (
 	"cloakroom/snapshot"
 )
 
-// A shard in memory is stranded if most of its voters have restarted or were removed, while a node may still have a copy. Their logs
-// never return, so it continues in a new generation without an operator. RECOVERY.md has the rules.
+// A shard in memory is stranded if most of its voters have restarted or were removed, while a node may still have a
+// copy. Their logs never return, so it continues in a new generation without an operator. RECOVERY.md has the rules.
 
-// strandedLeases is how many lease lengths a shard must stay stranded. By then its read leases have ended, and so has an election.
+// strandedLeases is how many lease lengths a shard must stay stranded. By then its read leases have ended, and so has
+// an election.
 const strandedLeases = 2
 
 // strandedClock records since when each shard has been stranded. It is safe for concurrent use.
@@ -102,9 +103,11 @@ func holdersOf(view *directory.View, s *directory.ShardInfo) (nodes []string) {
 	return nodes
 }
 
-// surveyStranded finds the newest copy of s. ok is false unless every node that may have one has answered, and too few of
-// them vote to elect a leader. A silent node may be on the other side of a partition, and have later writes.
-func (rc *Recoverer) surveyStranded(ctx context.Context, view *directory.View, s *directory.ShardInfo) (f Finding, ok bool) {
+// surveyStranded finds the newest copy of s. ok is false unless every node that may have one has answered, and too few
+// of them vote to elect a leader. A silent node may be on the other side of a partition, and have later writes.
+func (rc *Recoverer) surveyStranded(
+	ctx context.Context, view *directory.View, s *directory.ShardInfo,
+) (f Finding, ok bool) {
 	holders := holdersOf(view, s)
 	for _, name := range holders {
 		if node, _ := view.Node(name); name != rc.local.Name && !rc.net.Tracker.IsAlive(&node) {
@@ -119,7 +122,8 @@ func (rc *Recoverer) surveyStranded(ctx context.Context, view *directory.View, s
 		f.Copy = wire.CopyReply{} // its node is about to drop it
 	}
 	f.Had = subjectsBeforeLoss(rc.groups.DirState(), s)
-	// The directory may list former voters that Raft no longer counts. More votes than this are a majority even during a move.
+	// The directory may list former voters that Raft no longer counts. More votes than this are a majority even during
+	// a move.
 	return f, f.votes <= int(view.Settings.Replication)/2+1
 }
 
@@ -150,8 +154,9 @@ func isBehindRecord(view *directory.View, f *Finding) bool {
 	return f.Copy.Index < view.Loader.Backup.Index(directory.ShardGroup(f.Shard))
 }
 
-// ContinueFromCopies restarts each stranded shard from its newest copy, unless the backup is newer. saved is nil if the backups
-// cannot be read; the directory's record of them counts then. It reports whether a shard is left for [Recoverer.Reload].
+// ContinueFromCopies restarts each stranded shard from its newest copy, unless the backup is newer. saved is nil if
+// the backups cannot be read; the directory's record of them counts then. It reports whether a shard is left for
+// [Recoverer.Reload].
 func (rc *Recoverer) ContinueFromCopies(ctx context.Context, saved *Saved) (needsBackup bool, err error) {
 	view := rc.local.Directory() // the directory refuses to restart a shard that has changed since this view
 	for _, f := range rc.strandedShards(ctx, view) {
@@ -180,7 +185,8 @@ func (rc *Recoverer) continueFromCopy(ctx context.Context, view *directory.View,
 	if err := rc.revive(ctx, view, f, loss); err != nil {
 		return err
 	}
-	rc.local.Logger.Warn("a shard has lost most of its replicas, and continues from the newest one", "shard", f.Shard, "node", f.Node)
+	rc.local.Logger.Warn("a shard has lost most of its replicas, and continues from the newest one",
+		"shard", f.Shard, "node", f.Node)
 	if rc.local.Config.Refounded != nil {
 		rc.local.Config.Refounded(f.Shard, f.Copy.Generation+1)
 	}

@@ -112,7 +112,8 @@ type Config struct {
 	MayReload bool
 	// CheckBackups returns nil if the node finds a backup that it could load, and otherwise why not. MayReload needs it.
 	CheckBackups func(context.Context) error
-	// Refounded is called when this node has restarted a shard in memory without an operator, empty or from a replica. It may be nil.
+	// Refounded is called when this node has restarted a shard in memory without an operator, empty or from a replica.
+	// It may be nil.
 	Refounded func(shard cloakroom.ShardID, generation uint32)
 	// RemovedDead is called when this node, as the directory's leader, has removed a dead member because of
 	// the setting RemoveDead. It may be nil.

@@ -172,10 +172,11 @@ func (g *Giver) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.Ke
 }
 
 // unsealText replaces the instruction for admitting a node while no admission can be decided.
-const unsealText = "the running nodes are no majority, and so cannot admit it: custodians must run `cloakroom unseal` at the node that waits"
+const unsealText = "the running nodes are no majority, and so cannot admit it: " +
+	"custodians must run `cloakroom unseal` at the node that waits"
 
-// reopensWindow reports whether a member gets the keys however long it was down. This node could unseal itself again, which
-// opens the hand-over window, but a restart would cost the people in its memory.
+// reopensWindow reports whether a member gets the keys however long it was down. This node could unseal itself again,
+// which opens the hand-over window, but a restart would cost the people in its memory.
 func (g *Giver) reopensWindow() bool {
 	hasMajority := g.node.Cluster.HasMajority() && g.node.Cluster.MemoryShardsHaveMajority()
 	return !hasMajority && g.unsealer.CanUnsealItself()

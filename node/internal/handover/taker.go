@@ -128,7 +128,8 @@ func (t *Taker) Advice() string {
 	return ""
 }
 
-// NeedsUnseal reports whether this node was down for too long, and the nodes that have the keys are too few to admit it.
+// NeedsUnseal reports whether this node was down for too long, and the nodes that have the keys are too few to admit
+// it.
 func (t *Taker) NeedsUnseal() bool { return t.needsUnseal.Load() }
 
 // askForKeys asks each of the other nodes once for the keys. It returns nil, nil if none gives them now,

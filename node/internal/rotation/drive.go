@@ -108,7 +108,8 @@ func awaitedBackup(view *directory.View) string {
 	if view.LoadedBackupNeedsOldKey() {
 		l := view.Loader
 		if !view.LoaderIsMember() {
-			return "the backup in " + l.Folder + " needs the old key, and no member loads from there: `cloakroom health` says how another node takes over"
+			return "the backup in " + l.Folder + " needs the old key, and no member loads from there: " +
+				"`cloakroom health` says how another node takes over"
 		}
 		return "the backup that " + l.Node + " would load needs the old key: run `cloakroom backup save` into " + l.Folder
 	}

@@ -133,8 +133,8 @@ func (u *Unsealer) WipeShares() {
 	}
 }
 
-// CanUnsealItself reports whether this run has seen enough valid shares of its own, and no rekey has replaced them since.
-// A share command that has not run does not count.
+// CanUnsealItself reports whether this run has seen enough valid shares of its own, and no rekey has replaced them
+// since. A share command that has not run does not count.
 func (u *Unsealer) CanUnsealItself() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
