@@ -253,4 +253,3 @@ func TestALoginKeepsItsPseudonymThroughSeededPowerCuts(t *testing.T) {
 		})
 	}
 }
-

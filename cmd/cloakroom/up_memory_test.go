@@ -24,7 +24,7 @@ func memoryPage(t *testing.T) (blocks []string) {
 	for _, found := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
 		blocks = append(blocks, paths.Replace(found[1]))
 	}
-	if len(blocks) != 6 {
+	if len(blocks) != 7 {
 		t.Fatalf("the page has %d blocks", len(blocks))
 	}
 	return blocks
@@ -247,18 +247,19 @@ func TestAMemoryOnlyNodeIsRefilledAtSignIn(t *testing.T) {
 	bash := func(lines string) string {
 		return u.Shell("bash -e " + upuser.WriteText(t, u.Home, "script", lines))
 	}
-	put, _, _ := strings.Cut(page[3], "\n")
+	put, _, _ := strings.Cut(page[5], "\n")
 	wantSignIn := func(id, want string) {
 		t.Helper()
 		if got := bash(put + "\nput " + id + ` '{"fields":{"display_name":"Ada Lovelace"}}' -w '%{http_code}'`); !strings.HasSuffix(got, want) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	ids := regexp.MustCompile(`=([0-9a-f-]{36})`).FindAllStringSubmatch(page[3]+page[5], -1)
+	ids := regexp.MustCompile(`=([0-9a-f-]{36})`).FindAllStringSubmatch(page[5]+page[6], -1)
 	ada, grace := ids[0][1], ids[1][1]
 
 	p := u.upWith(page[2], "ANY STOP LOSES EVERYBODY")
-	bash(page[3])
+	bash(page[5])
+	alan := regexp.MustCompile(`[0-9a-f-]{36}`).FindString(bash(page[3]))
 	wantSignIn(grace, "201")
 	erased := u.deposit()
 	u.Shell("cloakroom erase --yes " + erased + u.asPrivacy())
@@ -269,11 +270,13 @@ func TestAMemoryOnlyNodeIsRefilledAtSignIn(t *testing.T) {
 		u.fails("cloakroom health"+asOperator, "may have lost")
 		wantSignIn(ada, "201")
 		wantSignIn(erased, "409")
+		bash(page[3])
+		u.wantOutput("cloakroom resolve --field display_name "+alan, "Alan Turing")
 		u.Shell(page[4])
 		u.wantOutput("cloakroom resolve --field display_name "+ada, "Ada Lovelace")
 		u.Shell("cloakroom health --wait" + asOperator)
 		if restart == 0 {
-			bash(put + "\n" + page[5])
+			bash(put + "\n" + page[6])
 			u.Shell("cloakroom principals create rights --action rights --all-fields --out rights.token --token-file 'my shop/access.token'")
 			u.Shell("cloakroom hold --token-file rights.token " + grace)
 			u.fails("cloakroom erase --schedule --yes "+grace, "hold")
