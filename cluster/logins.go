@@ -27,3 +27,9 @@ func (c *Cluster) LoginsOf(person cloakroom.RecordToken) []directory.Login {
 	}
 	return nil
 }
+
+// WasCleared reports whether the ledger of the local directory replica has a row for one field of a subject.
+func (c *Cluster) WasCleared(shard cloakroom.ShardID, subject cloakroom.RecordToken, field cloakroom.FieldNumber) bool {
+	m := c.groups.Dir.Member()
+	return m != nil && m.DirState.WasCleared(shard, subject, field)
+}

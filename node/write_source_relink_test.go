@@ -51,6 +51,7 @@ func TestALostPersonKeepsTheirFlagsAndTheirUniqueValue(t *testing.T) {
 			}
 		}
 		s.wantValues(people["ada"], "ada@example.org")
+		s.callSubject("PATCH", people["ada"], "", withEmail("lost@example.org")).want(t, 503, "unavailable")
 		s.call("PUT", bySource, sourceWithEmail("held", "", "other@example.org")).want(t, 409, "held")
 		s.wantServed(false, people["restricted"], "display")
 		if got := s.wantLoginRefused("POST", sourceWithEmail("leaving", "", "leaving@example.org")); got.ID != people["leaving"].ID {
@@ -252,4 +253,39 @@ func TestALoginKeepsItsPseudonymThroughSeededPowerCuts(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTheLoginOfALostPersonBringsNoClearedFieldBack(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newForgetfulCluster(t, 1)
+		s.changeField("email", map[string]any{"unique": true}).want(t, 200, "")
+		body := func(who string) string {
+			return fmt.Sprintf(`{"issuer":%q,"subject":%q,"fields":{"display_name":"Ada","email":"%[2]s@example.org"}}`, issuer, who)
+		}
+		clears := map[string][3]string{
+			"null":    {"PATCH", "", `{"fields":{"email":null}}`},
+			"put":     {"PUT", "", withName("Ada")},
+			"receipt": {"DELETE", "/fields?fields=email", ""},
+			"both":    {"DELETE", "/fields?fields=email,display_name", ""},
+		}
+		people := map[string]deposited{}
+		for who, call := range clears {
+			people[who] = s.post("", 201, body(who))
+			s.callSubject(call[0], people[who], call[1], call[2]).want(t, 200, "")
+		}
+		s.loseEverybody()
+		s.must(s.acceptLoss())
+		for who, d := range people {
+			s.deposit(withEmail(who + "@example.org"))
+			for range 2 {
+				if s.post("", 200, body(who)).ID != d.ID {
+					t.Errorf("%s: got another pseudonym", who)
+				}
+			}
+			got := s.callSubject("GET", d, "", "").body
+			if strings.Contains(got, "example.org") || strings.Contains(got, "Ada") != (who != "both") {
+				t.Errorf("%s: got %s", who, got)
+			}
+		}
+	})
 }

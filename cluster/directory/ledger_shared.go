@@ -100,3 +100,16 @@ func (m *Machine) ErasureLimit() int {
 	defer m.ledger.mu.Unlock()
 	return v.LedgerLimit() + m.ledger.whole
 }
+
+// WasCleared reports whether the ledger has a row of any kind for one field of a subject. It is safe for concurrent use.
+func (m *Machine) WasCleared(shard cloakroom.ShardID, subject cloakroom.RecordToken, field cloakroom.FieldNumber) bool {
+	l := &m.ledger
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.generations, func(generation uint32) bool {
+		e := Erasure{Subject: subject, Shard: shard, Generation: generation}
+		erased := e.row(field)
+		revertible := e.row(field | revertibleBit)
+		return l.covers(&erased) || l.covers(&revertible)
+	})
+}

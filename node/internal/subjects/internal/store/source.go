@@ -88,12 +88,13 @@ func (s *Store) PseudonymIn(ctx context.Context, how ReadOptions, t *SourcePath,
 
 // PersonState is the stored state of a person.
 type PersonState struct {
-	Lives   bool // neither erased nor expired
-	Version cloakroom.Version
-	KeyTag  command.KeyTag // of the last write
-	Expiry  uint32
-	Has     policy.Fields    // the requested fields for which the person has a value
-	Records *command.Records // the subject's, then those of these fields
+	Lives         bool // neither erased nor expired
+	IsPlaceholder bool // see [PlaceholderExpiry]
+	Version       cloakroom.Version
+	KeyTag        command.KeyTag // of the last write
+	Expiry        uint32
+	Has           policy.Fields    // the requested fields for which the person has a value
+	Records       *command.Records // the subject's, then those of these fields
 }
 
 // StateOf reads the subject record and the given fields of the person of t.
@@ -109,6 +110,7 @@ func (s *Store) StateOf(ctx context.Context, how ReadOptions, t *SourcePath, fie
 		return now, err
 	}
 	subject, err := command.DecodeSubject(records.At(0))
+	now.IsPlaceholder = subject.Expiry == PlaceholderExpiry
 	if err != nil || subject.Erased || dates.Passed(subject.Expiry, records.Time) {
 		return now, err
 	}

@@ -120,7 +120,7 @@ func (w *write) writtenDrafts() []*draft {
 // fields.
 func (w *write) auditSuccess() error {
 	written := w.writtenDrafts()
-	if p := w.person; p != nil && p.now.Lives && len(w.at) > 0 {
+	if p := w.person; p != nil && len(w.at) > 0 {
 		// Leave out the fields that a login has kept, or a revert would treat them as written.
 		w.entry.Fields = w.rules.Names(w.named.Without(p.now.Has))
 	}

@@ -21,7 +21,8 @@ const maxRecording = 256
 // patch for good, if its caller may do that.
 func (w *write) recordsCleared(d *draft) bool {
 	view := w.rules.View
-	if !view.LoadsBackups() || !view.Features().RevertibleRows() {
+	mayReturn := view.LoadsBackups() || view.KeepsLogins() // by a load, or by the login of a lost person
+	if !mayReturn || !view.Features().RevertibleRows() {
 		return false
 	}
 	erases := w.Action == policy.Update && !w.caller.OnlySchedules()

@@ -231,7 +231,7 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 	for j := range item.Fields {
 		v := &item.Fields[j]
 		f := d.values[j].field
-		if adds && w.person.now.Has.Has(f.Number) {
+		if w.person != nil && w.person.now.Has.Has(f.Number) {
 			continue
 		}
 		token, err := tokenOf(f.Number)

@@ -116,7 +116,7 @@ func (x *reserver) collect(ctx context.Context) error {
 			if !v.field.Unique || value.Kind == api.Null {
 				continue
 			}
-			keptByLogin := w.person != nil && w.person.now.Lives && w.person.now.Has.Has(v.field.Number)
+			keptByLogin := w.person != nil && w.person.now.Has.Has(v.field.Number)
 			if keptByLogin {
 				continue
 			}

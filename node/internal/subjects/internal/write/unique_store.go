@@ -139,19 +139,22 @@ func (x *reserver) CheckHolders(ctx context.Context, claims []*unique.Claim) err
 	for _, c := range claims {
 		if v := x.claims[c.Token].value; x.taken(v) {
 			c.Err = cloakroom.ErrValueTaken
-		} else if lost && !x.restores(v.item) {
+		} else if lost && !x.restores(v) {
 			c.Err = errMayBeHeld
 		}
 	}
 	return err
 }
 
-// restores reports whether an item may bring back the value of a lost person. It only creates a person under a given
-// pseudonym, as an import of lost people does. Or its person has a login, whose sign-in service sends the values again.
-func (x *reserver) restores(item int) bool {
-	c := &x.w.drafts[item].command
-	imports := x.w.items[item].HasID && c.Flags&command.CreateOnly != 0
-	return imports || len(x.w.Cluster.LoginsOf(c.Subject)) > 0
+// restores reports whether v may be the value of a lost person who comes back. Its item only creates a person under a given
+// pseudonym, as an import of lost people does. Or it fills an empty field of somebody with a login.
+func (x *reserver) restores(v *uniqueValue) bool {
+	d := &x.w.drafts[v.item]
+	if x.w.items[v.item].HasID && d.command.Flags&command.CreateOnly != 0 {
+		return true
+	}
+	fills := slices.ContainsFunc(d.values, func(own value) bool { return own.field == v.field && !own.replaces })
+	return fills && len(x.w.Cluster.LoginsOf(d.command.Subject)) > 0
 }
 
 // noteHolders reads the hits, and adds those with an unexpired value to x.holders.

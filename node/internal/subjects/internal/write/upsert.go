@@ -98,7 +98,28 @@ func (w *write) readPersonState(ctx context.Context, how store.ReadOptions) (err
 		// Confirm it before replacing all fields.
 		p.now, err = w.Store.StateOf(ctx, store.Linearizable, &p.SourcePath, fields...)
 	}
+	isLost := !p.now.Lives && (p.returns || p.now.IsPlaceholder)
+	if err == nil && isLost && !w.req.Fill {
+		return w.keepCleared(fields)
+	}
 	return err
+}
+
+// keepCleared makes the login of a lost person leave out the fields that were cleared, as it would for a stored one.
+func (w *write) keepCleared(fields []cloakroom.FieldNumber) error {
+	p := w.person
+	subject, err := w.Records.Token(cloakroom.SubjectField, p.ID)
+	if err != nil {
+		return err
+	}
+	shard := w.rules.View.ShardOf(p.Slot)
+	for _, number := range fields {
+		if w.Cluster.WasCleared(shard, subject, number) {
+			p.now.Has.Add(number)
+		}
+	}
+	p.now.Expiry = store.PlaceholderExpiry // what is left out must not extend the subject's expiry
+	return nil
 }
 
 // drawPerson picks a random pseudonym for a new person, one that has the same slot as the source's handle. That puts
