@@ -38,7 +38,7 @@ var memoryWays = []way{
 	{"restart it only while `cloakroom nodes safe-to-stop` agrees, or after a new backup there", nil}, // see moveLoader
 	{"if its machine is gone for good, give another node the backups or a copy, and restart it with …, and run `cloakroom nodes remove … --dead`", replaceGoneLoader},
 
-	{"an auditor lists the people who were written then with …", nil},
+	{"with auditor.token, list the people who were written then with …", nil},
 	{"repeat those writes if you can, then run `cloakroom shards accept-loss`", acceptInTheEnd},
 }
 

@@ -13,7 +13,7 @@ import (
 
 // moveLoader says how another node comes to load the backups.
 const moveLoader = "give another node the backups or a copy, and restart it with that folder in recovery.backups " +
-	"(for `up`, with --memory-only --backup-to FOLDER)"
+	"(for `up`, put backup.token into its folder, and give --share-file, --memory-only and --backup-to FOLDER)"
 
 // restartSafely follows the advice to restart a node that may have the only copy of the latest writes.
 const restartSafely = "restart it only while `cloakroom nodes safe-to-stop` agrees, or after a new backup there"

@@ -183,7 +183,7 @@ func LossAdvice(losses []sysapi.Loss) string {
 	if !sum.HasPeriod() {
 		return restore
 	}
-	list := "an auditor lists the people who were written then with `" + sum.AuditCommand() + "`; "
+	list := "with auditor.token, list the people who were written then with `" + sum.AuditCommand() + "`; "
 	if sum.From.IsZero() { // no backup was loaded, but one may exist
 		return list + restore
 	}

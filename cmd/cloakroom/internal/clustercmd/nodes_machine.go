@@ -51,7 +51,7 @@ func machineAdvice(m *client.Machine) (advice []string) {
 		advice = append(advice, "Copy the token files, unless you have them elsewhere: "+quoteAll(m.TokenFiles)+".")
 	}
 	if m.BackupTo != "" {
-		advice = append(advice, "Move the backup job, which ends with this node: "+
+		advice = append(advice, "Move the backup job, which ends with this node, unless another node has one by now: "+
 			"put backup.token into another node's folder, and start `up` there with --backup-to "+
 			cli.ShellQuote(m.BackupTo)+". If only that machine has those backups, move them first.")
 	}
