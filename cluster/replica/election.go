@@ -68,7 +68,10 @@ func (r *Replica) shortenElectionTimeout() {
 // restartElectionTimer makes a candidate begin its wait anew, if its election timeout has changed. raft looks at that timeout again
 // only when the heartbeat timeout shrinks (api.go, v1.8.0).
 func (r *Replica) restartElectionTimer() {
-	r.reload(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = electionTimeout + time.Nanosecond })
+	r.reload(func(c *raft.ReloadableConfig) {
+		// The election may have ended meanwhile. Its timeout is then the usual one, which a heartbeat's must not exceed.
+		c.HeartbeatTimeout = min(electionTimeout+time.Nanosecond, c.ElectionTimeout)
+	})
 	r.reload(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = electionTimeout })
 }
 

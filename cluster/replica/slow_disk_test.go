@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"log/slog"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -111,6 +112,22 @@ func TestALongElectionTimeoutHasACapAndEndsWithItsCause(t *testing.T) {
 		d.net.heal("at-b", "at-c")
 		if d.leaderWithin(watchEvery+4*diskElectionTimeout) == nil {
 			t.Error("nobody leads, although the disks are quick again")
+		}
+	})
+}
+
+// An election can end between the raise of its timeout and the restart of its timer.
+func TestRestartingTheTimerOfAnElectionThatHasEndedLogsNoError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		d := newDurable(t, func(c *Config) {
+			c.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}))
+		}, "a")
+		d.write(d.peers["a"], 1)
+		d.peers["a"].setElectionTimeout(false)
+		d.peers["a"].restartElectionTimer()
+		if log.Len() > 0 {
+			t.Errorf("got %s", &log)
 		}
 	})
 }
