@@ -2,6 +2,7 @@ package gateway_test
 
 import (
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -78,6 +79,12 @@ func editingOneself(g *gatewayRig) {
 	save := func(rest string) reply { return ada.call("/me", form+rest, "Origin", gatewayURL) }
 	g.contains("the page", ada.call("/me", "").text, `type="tel" value=""`)
 	g.equal("a number", save("%2B49+30+1234-5678").status, 303)
+	for typed, want := range map[string]string{" +1 (415) 555-2671 ": "+14155552671", "+44 (0)20 7946.0958": "+442079460958", "+49\u00a030/1234–5678": "+493012345678"} {
+		save(url.QueryEscape(typed))
+		g.equal(typed, ada.sees(ada.id, "phone"), want)
+	}
+	g.contains("the advice", save("555+26").text, "Under “phone”, enter the whole number")
+	save("%2B493012345678")
 	g.equal("an unchanged form from before", save("&old.phone=").status, 303)
 	g.contains("a bad number", save("<b>").text, `value="&lt;b&gt;"`)
 	g.equal("another origin", ada.call("/me", form+"&old.phone=1", "Origin", shopOrigin).status, 403)
@@ -87,7 +94,12 @@ func editingOneself(g *gatewayRig) {
 	save("&old.phone=1")
 	g.equal("a removed value", ada.sees(ada.id, "phone"), "")
 	g.as("officer", "hold "+ada.id.String())
-	g.equal("a legal hold", save("%2B493012345678").status, 503)
+	held := save("%2B49+30+12345678")
+	g.equal("a legal hold", held.status, 503)
+	g.as("officer", "hold --lift "+ada.id.String())
+	g.as("access", "principals suspend gateway-session")
+	g.equal("a hold beside another failure", save("%2B49+30+12345678").text, held.text)
+	g.as("access", "principals resume gateway-session")
 }
 
 func replacingALogin(g *gatewayRig) {

@@ -25,10 +25,11 @@ var pageTemplate = template.Must(template.New("page").Parse(pageText))
 
 // page is what page.html shows. It has one of Message, Form, Receipt, Marker and SignIn.
 type page struct {
-	Message string
-	Form    *pageForm
-	SignIn  []*Application
-	Links   []pageLink // render sets them
+	Message  string
+	SignedIn bool // offer to sign out beside the Message
+	Form     *pageForm
+	SignIn   []*Application
+	Links    []pageLink // render sets them
 
 	Receipt    string
 	ReceiptURL template.URL
@@ -76,7 +77,7 @@ func (s *Server) me(w http.ResponseWriter, r *http.Request) {
 		if errors.Is(err, errNoSession) {
 			continue
 		} else if err != nil {
-			s.message(w, http.StatusServiceUnavailable, "Your data cannot be read now. Try again later.")
+			s.render(w, http.StatusServiceUnavailable, page{Message: "Your data cannot be read now. Try again later.", SignedIn: true})
 			return
 		}
 		if r.FormValue("saved") != "" {
@@ -144,14 +145,15 @@ func (s *Server) isFresh(session *session) bool {
 func (s *Server) erase(w http.ResponseWriter, r *http.Request) {
 	app := s.cfg.application(r.PostFormValue("application"))
 	if s.cfg.SelfErasure != "true" || app == nil || !s.isOwnForm(r) {
-		s.reject(w, r, http.StatusForbidden, "Nothing was erased, because the request is not from the gateway's own form.")
+		s.reject(w, r, http.StatusForbidden, "Nothing was erased, because the request is not from this site's own form.")
 		return
 	}
 	session := s.readSession(r, app)
 	var receipt []byte
 	err := errNoSession
 	if session != nil && s.isFresh(session) && session.Person.Marker() == r.PostFormValue("confirm") { // another tab may have changed the person
-		receipt, err = s.eraseOwnPerson(r.Context(), app, session)
+		// A double click abandons the first request, which must still complete the erasure.
+		receipt, err = s.eraseOwnPerson(context.WithoutCancel(r.Context()), app, session)
 	}
 	if errors.Is(err, errNoSession) {
 		s.reject(w, r, http.StatusForbidden, "Nothing was erased. Sign in again, and confirm within five minutes.")
@@ -161,7 +163,8 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request) {
 		if !errors.Is(err, cloakroom.ErrHeld) {
 			s.clusterFailed("erase", err)
 		}
-		s.message(w, http.StatusServiceUnavailable, "The erasure could not be confirmed. Reload this page to try again, or contact the people who run this site.")
+		const text = "The erasure could not be confirmed. Reload this page to try again, or contact the people who run this site."
+		s.render(w, http.StatusServiceUnavailable, page{Message: text, SignedIn: true})
 		return
 	}
 	s.render(w, http.StatusOK, page{Receipt: string(receipt), ReceiptURL: template.URL("data:application/json;base64," + base64.StdEncoding.EncodeToString(receipt))})

@@ -1,9 +1,11 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -60,63 +62,130 @@ func (s *Server) inputs(ctx context.Context) (map[string]string, error) {
 func (s *Server) edit(w http.ResponseWriter, r *http.Request) {
 	app := s.cfg.application(r.PostFormValue("application"))
 	if app == nil || !s.isOwnForm(r) {
-		s.message(w, http.StatusForbidden, "Nothing was saved, because the request is too large or not from the gateway's own form.")
+		s.message(w, http.StatusForbidden, "Nothing was saved, because the request is too large or not from this site's own form.")
 		return
 	}
 	session := s.readSession(r, app)
-	p, err := s.ownPage(r, app, session)
-	if errors.Is(err, errNoSession) || err == nil && p.Marker != r.PostFormValue("person") { // another tab may have changed the person
-		s.message(w, http.StatusForbidden, "Nothing was saved. Sign in again.")
+	if session != nil && session.Person.Marker() != r.PostFormValue("person") {
+		s.message(w, http.StatusForbidden, "Nothing was saved, because somebody else has signed in since that page was opened.")
 		return
 	}
-	for _, name := range s.cfg.editedFields() {
-		if r.PostFormValue("new."+name) != r.PostFormValue("old."+name) && !slices.ContainsFunc(p.Inputs, func(f pageField) bool { return f.Name == name }) {
-			err = cloakroom.ErrDenied // the field has lost its input since the form was shown
-		}
-	}
-	if changed := applyForm(r, p.Inputs); err == nil && len(changed) > 0 {
-		_, err = s.cluster(roleEdit, app).Patch(client.WithActor(r.Context(), session.Person.String()), session.Person, "", changed)
-		if err != nil && !isBadValue(err) && !errors.Is(err, cloakroom.ErrHeld) { // a legal hold must look like any other failure
-			s.clusterFailed("edit", err)
-		}
+	p, err := s.ownPage(r, app, session)
+	if err == nil {
+		err = s.saveForm(r, app, session, p.Inputs)
 	}
 	switch {
+	case errors.Is(err, errNoSession):
+		s.message(w, http.StatusForbidden, "Nothing was saved. Sign in again.")
 	case isBadValue(err):
-		p.Notice = "Nothing was saved, because a value is invalid or too long."
-		if refusal, ok := errors.AsType[*client.Problem](err); ok {
-			for _, fault := range refusal.Faults {
-				p.Notice += " The " + pageField{Name: fault.Field}.Label() + " " + fault.Reason + "."
-			}
-		}
+		p.Notice = badValueNotice(err, p.Inputs)
 		s.render(w, http.StatusUnprocessableEntity, p)
-	case err != nil:
-		s.message(w, http.StatusServiceUnavailable, "The change could not be confirmed. Reload this page to try again, or contact the people who run this site.")
+	case errors.Is(err, cloakroom.ErrOutcomeUnknown):
+		s.showFormAgain(w, r, app, "Your changes may not be saved. Save them again in a moment.")
+	case err != nil: // a legal hold must look like any other failure
+		s.showFormAgain(w, r, app, "Nothing was saved. Try again later, or contact the people who run this site.")
 	default:
 		http.Redirect(w, r, "/me?saved=1&application="+app.ID, http.StatusSeeOther)
 	}
 }
 
-// applyForm copies the form into inputs, and returns the values that differ from those which the form first showed.
+// nameField is the one field that people can change, but not remove.
+const nameField = "display_name"
+
+var errBlankName = cloakroom.Because(cloakroom.ErrSchema, "the name is blank")
+
+// saveForm copies the form into inputs, and stores the values that differ from those which the form first showed.
 // Writing the others would renew their retention, and undo a change that was made elsewhere.
-func applyForm(r *http.Request, inputs []pageField) client.Fields {
+func (s *Server) saveForm(r *http.Request, app *Application, session *session, inputs []pageField) error {
+	changed := client.Fields{}
+	for _, typed := range s.typedFields(r) {
+		at := slices.IndexFunc(inputs, func(f pageField) bool { return f.Name == typed.Name })
+		if at >= 0 {
+			typed.Type = inputs[at].Type
+			inputs[at] = typed
+		}
+		switch text := typed.storedText(); {
+		case text == typed.Old:
+		case at < 0: // the field has lost its input since the form was shown
+			return cloakroom.ErrDenied
+		case text == "":
+			changed[typed.Name] = client.Null()
+		default:
+			changed[typed.Name] = client.Text(text)
+		}
+	}
+	if name, has := changed[nameField]; has && !name.IsText() {
+		return errBlankName
+	}
+	if len(changed) == 0 {
+		return nil
+	}
+	ctx := client.WithActor(r.Context(), session.Person.String())
+	_, err := s.cluster(roleEdit, app).Patch(ctx, session.Person, "", changed)
+	if err != nil && !isBadValue(err) && !errors.Is(err, cloakroom.ErrHeld) {
+		s.clusterFailed("edit", err)
+	}
+	return err
+}
+
+// typedFields returns the inputs of the form that a request has sent, without the spaces around their values.
+func (s *Server) typedFields(r *http.Request) (typed []pageField) {
 	value := func(key string) string {
 		return strings.TrimSpace(strings.ReplaceAll(r.PostFormValue(key), "\r\n", "\n"))
 	}
-	changed := client.Fields{}
-	for i := range inputs {
-		f := &inputs[i]
-		if !r.PostForm.Has("new." + f.Name) {
-			continue
-		}
-		f.Old, f.Value = value("old."+f.Name), value("new."+f.Name)
-		if f.Type == "tel" { // a field without a region takes no separators
-			f.Value = strings.Join(strings.Fields(strings.ReplaceAll(f.Value, "-", " ")), "")
-		}
-		if f.Value == "" && f.Old != "" {
-			changed[f.Name] = client.Null()
-		} else if f.Value != f.Old {
-			changed[f.Name] = client.Text(f.Value)
+	for _, name := range s.cfg.editedFields() {
+		if r.PostForm.Has("new." + name) {
+			typed = append(typed, pageField{name, value("new." + name), value("old." + name), value("type." + name)})
 		}
 	}
-	return changed
+	return typed
+}
+
+// showFormAgain answers with the form as it was sent. It needs no cluster.
+func (s *Server) showFormAgain(w http.ResponseWriter, r *http.Request, app *Application, notice string) {
+	p := page{Marker: r.PostFormValue("person"), App: app.ID, Inputs: s.typedFields(r), Notice: notice}
+	s.render(w, http.StatusServiceUnavailable, p)
+}
+
+// These are the rules of client/js/browser/field.js, because a field without a region takes only digits after the plus.
+var (
+	trunkPrefix     = regexp.MustCompile(`^(\+\d{1,3}\W*)\(0\)`)
+	phoneSeparators = regexp.MustCompile(`[\s\p{Z}()./\p{Pd}\p{Cf}]`)
+)
+
+// storedText returns the text to store. A phone number loses its separators, and a "(0)" after the country code.
+func (f pageField) storedText() string {
+	if f.Type != "tel" {
+		return f.Value
+	}
+	number := trunkPrefix.ReplaceAllString(f.Value, "$1")
+	return cmp.Or(phoneSeparators.ReplaceAllString(number, ""), f.Value)
+}
+
+// inputAdvice tells a customer what each type of input takes.
+var inputAdvice = map[string]string{
+	"tel":   "enter the whole number with its country code, such as +1 415 555 2671",
+	"email": "enter an address such as ada@example.org",
+	"date":  "enter a date such as 1990-12-31",
+}
+
+// badValueNotice tells a customer which inputs to correct. The cluster's own reasons are for developers.
+func badValueNotice(err error, inputs []pageField) string {
+	if errors.Is(err, errBlankName) {
+		return "Nothing was saved. Enter your name."
+	}
+	refusal, _ := errors.AsType[*client.Problem](err)
+	if refusal == nil || len(refusal.Faults) == 0 {
+		return "Nothing was saved, because a value is invalid or too long."
+	}
+	notice := "Nothing was saved."
+	for _, f := range inputs {
+		for _, fault := range refusal.Faults {
+			if fault.Field == f.Name {
+				advice := cmp.Or(inputAdvice[f.Type], "shorten the text, or remove its unusual characters")
+				notice += " Under “" + f.Label() + "”, " + advice + "."
+			}
+		}
+	}
+	return notice
 }

@@ -70,12 +70,17 @@ export async function startProvider(t, gatewayURL, accounts = sampleAccounts()) 
   return { issuer, accounts };
 }
 
-/** Runs `up` in the folder `cloakroom-data` of a workplace, and returns the node's addresses. */
+/** Runs `up` in the folder `cloakroom-data` of a workplace. Returns the node's addresses, and how to stop and start it. */
 export async function startNode(place, backups = "none") {
   const api = await freeAddress(3);
   const flags = `--share-file cloakroom-share --backup-to ${backups} --listen ${api} --memory-lock off`;
-  await place.start(`up cloakroom-data ${flags}`).printed(/^ready (\S+)/m);
-  return { api, operator: `127.0.0.1:${Number(portOf(api)) + 1}` };
+  let running;
+  const start = () => {
+    running = place.start(`up cloakroom-data ${flags}`);
+    return running.printed(/^ready (\S+)/m);
+  };
+  await start();
+  return { api, operator: `127.0.0.1:${Number(portOf(api)) + 1}`, start, stop: () => running.end() };
 }
 
 /**
