@@ -112,7 +112,7 @@ func dataRoutes(t *testing.T) (routes []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	others := regexp.MustCompile(`^/(v1/(schema|token|keys|sys|duplicates)|livez|readyz|metrics)`)
+	others := regexp.MustCompile(`^/(v1/(schema|token|keys|sys|duplicates|backup)|livez|readyz|metrics)`)
 	path := ""
 	for _, match := range regexp.MustCompile(`(?m)^  (/\S+):$|^    (get|put|post|patch|delete):$`).FindAllStringSubmatch(string(text), -1) {
 		if path = cmp.Or(match[1], path); match[2] != "" && !others.MatchString(path) {
