@@ -19,13 +19,16 @@ var (
 	labels       = map[string]string{"display_name": "Name", "email": "E-mail address"}
 )
 
-// page is what page.html shows: the account, the forms for guests, or only the errors.
+// page is what page.html shows: the account, the forms for guests, that the account is deleted, or only the errors.
 type page struct {
-	Me     url.Values
-	Names  []string
-	Guest  bool
-	Errors map[string]string     // by the action of the form
-	Typed  map[string]url.Values // likewise
+	UserID  int        // of the account that is shown, or 0
+	Me      url.Values // nil if the account cannot be read
+	Names   []string
+	Search  string
+	Guest   bool
+	Deleted bool
+	Errors  map[string]string     // by the action of the form
+	Typed   map[string]url.Values // likewise
 }
 
 type input struct {
@@ -49,7 +52,7 @@ func (p *page) Input(action, name string) input {
 // Inputs returns an input for each field that is not withheld.
 func (p *page) Inputs(action string) (list []input) {
 	for _, name := range fieldNames {
-		if p.Guest || p.Me.Has(name) {
+		if p.Guest || p.Me.Has(name) || p.Typed[action].Has(name) {
 			list = append(list, p.Input(action, name))
 		}
 	}

@@ -1,23 +1,30 @@
 package main
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"log"
 	"net/http"
 	"net/url"
+	"strconv"
+	"strings"
 	"sync"
 
 	"cloakroom"
 	"cloakroom/client"
 )
 
-var errNoSession = errors.New("nobody is logged in")
+var (
+	errNoSession = errors.New("nobody is logged in")
+	errOtherUser = errors.New("the form is for another user")
+)
 
 type server struct {
 	shop     *Shop
 	sessions sync.Map // from a cookie's value to a User
+	deleted  sync.Map // from a cookie's value to the id of the user who has deleted their account with it
 }
 
 func newHandler(shop *Shop) http.Handler {
@@ -29,7 +36,7 @@ func newHandler(shop *Shop) http.Handler {
 	mux.Handle("POST /log-in", s.form(s.logIn))
 	mux.Handle("POST /log-out", s.form(s.logOut))
 	mux.Handle("POST /edit", s.form(s.edit))
-	mux.Handle("POST /delete", s.form(s.deleteAccount))
+	mux.Handle("POST /delete", s.route(s.deleteAccount))
 	mux.Handle("GET /style.css", http.FileServerFS(files))
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		(&page{Errors: map[string]string{"": "There is no such page."}}).send(w, http.StatusNotFound)
@@ -52,7 +59,7 @@ func (s *server) form(handle func(http.ResponseWriter, *http.Request) error) htt
 func (s *server) route(handle func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
-		if r.ParseForm() != nil {
+		if parseForm(r) != nil {
 			s.refuse(w, r, cloakroom.ErrMalformed)
 		} else if err := handle(w, r); err != nil {
 			s.refuse(w, r, err)
@@ -60,13 +67,24 @@ func (s *server) route(handle func(http.ResponseWriter, *http.Request) error) ht
 	}
 }
 
-// refuse shows the form again with a message, or only the message if the account cannot be read.
+// parseForm trims the spaces around every value but a password.
+func parseForm(r *http.Request) error {
+	err := r.ParseForm()
+	for name := range r.PostForm {
+		if name != "password" {
+			r.PostForm.Set(name, strings.TrimSpace(r.PostForm.Get(name)))
+		}
+	}
+	return err
+}
+
+// refuse shows the form again with a message, or only the message if the form's account is not the visitor's.
 func (s *server) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	status, message := explain(err)
 	action := r.URL.Path
+	status, message := explain(action, err)
 	p := page{Guest: action == "/sign-up" || action == "/log-in"}
-	if !p.Guest {
-		p, _ = s.account(r, "") // the visitor is told the first error
+	if user, loggedIn := s.user(r); loggedIn && !p.Guest && !errors.Is(err, errOtherUser) {
+		p = s.failedAccount(r, user, status)
 	}
 	p.Errors = map[string]string{action: message}
 	if !errors.Is(err, cloakroom.ErrVersion) {
@@ -75,35 +93,26 @@ func (s *server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	p.send(w, status)
 }
 
-func explain(err error) (status int, message string) {
-	var problem *client.Problem
-	switch {
-	case errors.Is(err, errLogin):
-		return http.StatusUnauthorized, "Wrong address or password."
-	case errors.Is(err, errNoSession):
-		return http.StatusUnauthorized, "Please log in."
-	case errors.Is(err, client.ErrTooShort):
-		return http.StatusBadRequest, "Please type more letters."
-	case errors.Is(err, cloakroom.ErrSchema) && errors.As(err, &problem) && len(problem.Faults) > 0 && problem.Faults[0].Field != "":
-		return http.StatusBadRequest, "Please check “" + label(problem.Faults[0].Field) + "”."
-	case errors.Is(err, cloakroom.ErrSchema), errors.Is(err, cloakroom.ErrMalformed):
-		return http.StatusBadRequest, "Please check the form."
-	case errors.Is(err, cloakroom.ErrVersion):
-		return http.StatusConflict, "Nothing was saved, because your account has changed. These are its current values."
-	case errors.Is(err, cloakroom.ErrValueTaken):
-		return http.StatusConflict, "This address has an account."
-	case errors.Is(err, cloakroom.ErrErased), errors.Is(err, cloakroom.ErrBlocked), errors.Is(err, cloakroom.ErrHeld),
-		errors.Is(err, cloakroom.ErrNotFound):
-		return http.StatusConflict, "This account cannot be changed."
+// failedAccount returns as much of the account's page as can be read. It needs no node, because the list falls back to labels.
+func (s *server) failedAccount(r *http.Request, user User, status int) page {
+	p := page{UserID: user.ID, Search: r.PostFormValue("q")}
+	var err error
+	if status != http.StatusServiceUnavailable {
+		if p.Me, err = s.shop.Profile(r.Context(), user); errors.Is(err, cloakroom.ErrNotFound) {
+			return page{}
+		}
 	}
-	log.Print(err)
-	return http.StatusServiceUnavailable, "Please try again in a minute."
+	if p.Names, err = s.customers(r, user, ""); err != nil {
+		log.Print(err) // the visitor is told the first error
+	}
+	return p
 }
 
 func (s *server) home(w http.ResponseWriter, r *http.Request) error {
 	p, err := s.account(r, r.PostFormValue("q"))
-	p.Guest = errors.Is(err, errNoSession) || errors.Is(err, cloakroom.ErrNotFound)
-	if err != nil && !p.Guest {
+	if errors.Is(err, errNoSession) || errors.Is(err, cloakroom.ErrNotFound) {
+		p = page{Guest: true}
+	} else if err != nil {
 		return err
 	}
 	p.send(w, http.StatusOK)
@@ -115,10 +124,15 @@ func (s *server) account(r *http.Request, search string) (p page, err error) {
 	if !loggedIn {
 		return p, errNoSession
 	}
+	p = page{UserID: user.ID, Search: search}
 	if p.Me, err = s.shop.Profile(r.Context(), user); err == nil {
-		p.Names, err = s.shop.Customers(client.WithActor(r.Context(), fmt.Sprint("user-", user.ID)), search)
+		p.Names, err = s.customers(r, user, search)
 	}
 	return p, err
+}
+
+func (s *server) customers(r *http.Request, viewer User, search string) ([]string, error) {
+	return s.shop.Customers(client.WithActor(r.Context(), fmt.Sprint("user-", viewer.ID)), search)
 }
 
 func (s *server) signUp(w http.ResponseWriter, r *http.Request) error {
@@ -146,22 +160,39 @@ func (s *server) logOut(_ http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *server) edit(_ http.ResponseWriter, r *http.Request) error {
-	user, loggedIn := s.user(r)
-	if !loggedIn {
-		return errNoSession
+	user, err := s.formUser(r)
+	if err != nil {
+		return err
 	}
 	return s.shop.Edit(r.Context(), user, r.PostForm)
 }
 
 func (s *server) deleteAccount(w http.ResponseWriter, r *http.Request) error {
-	user, loggedIn := s.user(r)
-	if !loggedIn {
-		return errNoSession
-	}
-	if err := s.shop.DeleteAccount(r.Context(), user); err != nil {
+	user, err := s.formUser(r)
+	if err == nil {
+		// At a double click, the browser gives up the first request. Its session must still end.
+		if err := s.shop.DeleteAccount(context.WithoutCancel(r.Context()), user); err != nil {
+			return err
+		}
+		s.deleted.Store(sessionID(r), r.PostFormValue("user"))
+		s.sessions.Delete(sessionID(r))
+	} else if id, _ := s.deleted.Load(sessionID(r)); id != r.PostFormValue("user") { // a second click is confirmed too
 		return err
 	}
-	return s.logOut(w, r)
+	(&page{Deleted: true}).send(w, http.StatusOK)
+	return nil
+}
+
+// formUser returns who is logged in. It refuses the form of an old tab, whose page showed another customer.
+func (s *server) formUser(r *http.Request) (User, error) {
+	user, loggedIn := s.user(r)
+	if !loggedIn {
+		return User{}, errNoSession
+	}
+	if r.PostFormValue("user") != strconv.Itoa(user.ID) {
+		return User{}, errOtherUser
+	}
+	return user, nil
 }
 
 func (s *server) startSession(w http.ResponseWriter, user User) {

@@ -20,7 +20,10 @@ var fieldNames = []string{"display_name", "email"}
 
 var required = map[string]bool{"display_name": true, "email": true}
 
-var errLogin = errors.New("wrong address or password")
+var (
+	errLogin    = errors.New("wrong address or password")
+	errNotSaved = errors.New("nothing was saved")
+)
 
 // Shop keeps the accounts in its database, and the customers' personal values in Cloakroom.
 type Shop struct {
@@ -162,7 +165,7 @@ func (s *Shop) Profile(ctx context.Context, user User) (url.Values, error) {
 func (s *Shop) Edit(ctx context.Context, user User, form url.Values) error {
 	me, err := s.Profile(ctx, user)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", errNotSaved, err)
 	}
 	changed := fieldsOf(form)
 	for name := range changed {

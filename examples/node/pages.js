@@ -1,4 +1,4 @@
-/** @import { Form } from "./shop.js" */
+/** @import { Form, User } from "./shop.js" */
 import { randomUUID } from "node:crypto";
 import { FIELDS, REQUIRED } from "./shop.js";
 
@@ -61,26 +61,36 @@ export function welcome(failed) {
     </section>`);
 }
 
+export const deleted = () =>
+  page(`<p role="status">You have deleted your account. Your details are erased after seven days.</p>`);
+
 /**
- * @param {Form} me
+ * @param {User} user
+ * @param {Form} me is empty if the account cannot be read
  * @param {unknown[]} names
+ * @param {string} search
  * @param {Failure} failed
  */
-export function account(me, names, failed) {
-  const values = { ...me, ...failed.typed };
-  const inputs = FIELDS.filter((name) => name in me).map((name) => input(name, values[name]));
+export function account(user, me, names, search, failed = {}) {
+  const owner = hidden("user", user.id);
+  const values = failed.action === "/edit" ? { ...me, ...failed.typed } : me;
+  const inputs = FIELDS.filter((name) => name in values).map((name) => input(name, values[name]));
+  const edit = values.version
+    ? form(failed, "/edit", "Save", owner, hidden("version", values.version), ...inputs)
+    : "<p>Your details cannot be shown right now.</p>";
   const main = `
     <section><h2>Your account</h2>
-      ${form(failed, "/edit", "Save", hidden("version", values.version), ...inputs)}
+      ${alert(failed, "/")}${edit}
       <details ${failed.action === "/delete" ? "open" : ""}><summary>Delete the account</summary>
         <p>Do you want to delete your account? Your details are erased after seven days.</p>
-        ${form(failed, "/delete", "Yes, delete it")}
+        ${form(failed, "/delete", "Yes, delete it", owner)}
       </details>
     </section>
     <section><h2>Customers</h2>
       <form method="post" action="/search">${alert(failed, "/search")}
-        <label>Search by name <input name="q" type="search" autocomplete="off"></label>
+        <label>Search by name <input name="q" value="${escapeHtml(search)}" type="search" autocomplete="off"></label>
       </form>
+      ${names.length ? "" : `<p role="status">Nobody was found.</p>`}
       <ul id="customers">${names.map((name) => `<li>${escapeHtml(name)}</li>`).join("")}</ul>
     </section>`;
   return page(main, form(failed, "/log-out", "Log out"));

@@ -68,21 +68,31 @@ def welcome(failed: Failure = NO_FAILURE) -> str:
         </section>""")
 
 
-def account(me: Form, names: list[str], failed: Failure = NO_FAILURE) -> str:
-    values = me | failed.typed
-    inputs = [field(name, values[name]) for name in FIELDS if name in me]
+def deleted() -> str:
+    return page('<p role="status">You have deleted your account. Your details are erased after seven days.</p>')
+
+
+def account(user_id: int, me: Form, names: list[str], search: str, failed: Failure = NO_FAILURE) -> str:
+    """`me` is empty if the account cannot be read."""
+    owner = field("user", user_id, "hidden")
+    values = me | failed.typed if failed.action == "/edit" else me
+    edit = "<p>Your details cannot be shown right now.</p>"
+    if "version" in values:
+        inputs = [field(name, values[name]) for name in FIELDS if name in values]
+        edit = form(failed, "/edit", "Save", owner, field("version", values["version"], "hidden"), *inputs)
     main = f"""
         <section><h2>Your account</h2>
-          {form(failed, "/edit", "Save", field("version", values["version"], "hidden"), *inputs)}
+          {alert(failed.message) if failed.action == "/" else ""}{edit}
           <details {"open" if failed.action == "/delete" else ""}><summary>Delete the account</summary>
             <p>Do you want to delete your account? Your details are erased after seven days.</p>
-            {form(failed, "/delete", "Yes, delete it")}
+            {form(failed, "/delete", "Yes, delete it", owner)}
           </details>
         </section>
         <section><h2>Customers</h2>
           <form method="post" action="/search">{alert(failed.message) if failed.action == "/search" else ""}
-            <label>Search by name <input name="q" type="search" autocomplete="off"></label>
+            <label>Search by name <input name="q" value="{escape(search)}" type="search" autocomplete="off"></label>
           </form>
+          {"" if names else '<p role="status">Nobody was found.</p>'}
           <ul id="customers">{"".join(f"<li>{escape(name)}</li>" for name in names)}</ul>
         </section>"""
     return page(main, form(failed, "/log-out", "Log out"))

@@ -19,8 +19,10 @@ import shop
 
 MAX_FORM = 100_000  # bytes
 STALE = "Nothing was saved, because your account has changed. These are its current values."
+NOT_DONE = {"/sign-up": "Nothing was saved.", "/edit": "Nothing was saved.", "/delete": "Nothing was deleted."}
 
 sessions: dict[str, Row] = {}
+deleted: dict[str, str] = {}  # from a session to the id of the user who has deleted their account in it
 
 
 class RefusedError(Exception):
@@ -43,13 +45,14 @@ class Handler(BaseHTTPRequestHandler):
     def respond(self, path: str, body: str) -> None:
         cookie = re.search(r"(?:^|; )session=([\w-]+)", self.headers.get("Cookie", ""))
         session = cookie[1] if cookie else ""
-        form = dict(parse_qsl(body, keep_blank_values=True))
+        inputs = parse_qsl(body, keep_blank_values=True)
+        form = {name: text if name == "password" else text.strip() for name, text in inputs}
         try:
             self.route(f"{self.command} {path}", form, session)
         except Exception as error:
-            status, message = explain(error)
+            status, message = explain(path, error)
             typed = {} if message == STALE else form
-            self.send(status, error_page(sessions.get(session), pages.Failure(path, message, typed)))
+            self.send(status, error_page(sessions.get(session), status, pages.Failure(path, message, typed)))
 
     def route(self, request: str, form: shop.Form, session: str) -> None:
         user, password, key = sessions.get(session), form.get("password", ""), form.get("key", "")
@@ -58,7 +61,8 @@ class Handler(BaseHTTPRequestHandler):
                 self.send(200, Path(__file__).with_name("style.css").read_text(), kind="text/css")
             # With GET, a searched name would be in the URL, and so in access logs and the browser's history.
             case "GET /" | "POST /search" if user and (me := shop.profile(user)):
-                self.send(200, pages.account(me, shop.customers(user, form.get("q", ""))))
+                search = form.get("q", "")
+                self.send(200, pages.account(user["id"], me, shop.customers(user, search), search))
             case "GET /" | "POST /search":
                 self.send(200, pages.welcome())
             case "POST /sign-up" if password and len(key) >= 16:
@@ -68,7 +72,10 @@ class Handler(BaseHTTPRequestHandler):
             case "POST /log-in":
                 self.start_session(shop.log_in(form.get("email", ""), password))
             case "POST /log-out":
-                self.end_session(session)
+                sessions.pop(session, None)
+                self.redirect()
+            case "POST /edit" | "POST /delete" if user and form.get("user") != str(user["id"]):  # an old tab
+                self.send(409, pages.page(pages.alert("Nothing was changed, because somebody else is logged in now.")))
             case "POST /edit" if user:
                 if not (me := shop.profile(user)):
                     raise RefusedError(409, "This account cannot be changed.")
@@ -76,7 +83,11 @@ class Handler(BaseHTTPRequestHandler):
                 self.redirect()
             case "POST /delete" if user:
                 shop.delete_account(user)
-                self.end_session(session)
+                deleted[session] = form["user"]
+                sessions.pop(session, None)
+                self.send(200, pages.deleted())
+            case "POST /delete" if deleted.get(session) == form.get("user", ""):  # a double click
+                self.send(200, pages.deleted())
             case "POST /edit" | "POST /delete":
                 raise RefusedError(401, "Please log in.")
             case _:
@@ -90,10 +101,6 @@ class Handler(BaseHTTPRequestHandler):
         else:
             raise RefusedError(401, "Wrong address or password.")
 
-    def end_session(self, session: str) -> None:
-        sessions.pop(session, None)
-        self.redirect()
-
     def redirect(self, *headers: tuple[str, str]) -> None:
         self.send(303, "", ("Location", "/"), *headers)
 
@@ -105,17 +112,21 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body.encode())
 
 
-def error_page(user: Row | None, failed: pages.Failure) -> str:
-    """Show the form again with the message, or only the message if the account cannot be read."""
+def error_page(user: Row | None, status: int, failed: pages.Failure) -> str:
+    """Show the form again with the message, or only the message if the visitor has no account."""
     if failed.action in ("/sign-up", "/log-in"):
         return pages.welcome(failed)
-    with suppress(Exception):
-        if user and (me := shop.profile(user)):
-            return pages.account(me, shop.customers(user, ""), failed)
+    me: shop.Form | None = {}
+    if user and status != 503:
+        with suppress(CloakroomError):
+            me = shop.profile(user)
+    if user and me is not None:
+        with suppress(Exception):  # the list needs no node, because it falls back to labels
+            return pages.account(user["id"], me, shop.customers(user, ""), failed.typed.get("q", ""), failed)
     return pages.page(pages.alert(failed.message))
 
 
-def explain(error: Exception) -> tuple[int, str]:
+def explain(action: str, error: Exception) -> tuple[int, str]:
     match error:
         case RefusedError(args=(status, message)):
             return status, message
@@ -133,7 +144,16 @@ def explain(error: Exception) -> tuple[int, str]:
             return 409, "This account cannot be changed."
         case _:
             logging.error(error, exc_info=not isinstance(error, CloakroomError))
-            return 503, "Please try again in a minute."
+            return 503, outage_message(action, error)
+
+
+def outage_message(action: str, error: Exception) -> str:
+    if action not in NOT_DONE:
+        return "Please try again in a minute."
+    # The error of a sign-up has a pseudonym if the row is committed already.
+    if isinstance(error, CloakroomError) and not error.outcome_unknown and not error.pseudonym:
+        return f"{NOT_DONE[action]} Please try again in a minute."
+    return "We cannot tell whether that has worked. Please try again in a minute."
 
 
 def claim_daily() -> None:

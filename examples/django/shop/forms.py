@@ -28,3 +28,10 @@ def profile_form(customer: Customer, data: QueryDict | None = None) -> ProfileFo
     """Return a form without the fields that are withheld, so that saving it keeps them."""
     form = forms.modelform_factory(Customer, ProfileForm, fields=list(customer.profile()))
     return form(data, instance=customer, label_suffix="")
+
+
+def typed_form(data: QueryDict) -> ProfileForm:
+    """Return a form that shows what was typed, and neither reads nor checks anything."""
+    names = [name for name in Customer.cloakroom_fields if name in data]
+    form = forms.modelform_factory(Customer, ProfileForm, fields=names)
+    return form(initial=data.dict(), label_suffix="")

@@ -9,6 +9,9 @@ from django.utils.deprecation import MiddlewareMixin
 
 from .pages import refuse
 
+# An error rolls the transaction back. After the commit there is none, because the write is then finished later.
+NOT_DONE = {"/sign-up": "Nothing was saved. ", "/edit": "Nothing was saved. ", "/delete": "Nothing was deleted. "}
+
 
 class NeverCache(MiddlewareMixin):
     """Keeps names out of caches, which no erasure reaches. The page of a refused form has names too."""
@@ -32,4 +35,4 @@ class ExplainErrors(MiddlewareMixin):
         if error.code in ("erased", "blocked", "held", "not-found"):
             return refuse(request, 409, "This account cannot be changed.")
         logging.error(error)
-        return refuse(request, 503, "Please try again in a minute.")
+        return refuse(request, 503, NOT_DONE.get(request.path, "") + "Please try again in a minute.")

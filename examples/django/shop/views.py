@@ -1,7 +1,7 @@
-from django.contrib.auth import authenticate, login, logout
+from django.contrib.auth import SESSION_KEY, authenticate, login
 from django.db import transaction
 from django.http import HttpRequest, HttpResponse
-from django.shortcuts import redirect
+from django.shortcuts import redirect, render
 from django.views.decorators.debug import sensitive_post_parameters, sensitive_variables
 from django.views.decorators.http import require_POST
 
@@ -41,11 +41,11 @@ def sign_up(request: HttpRequest) -> HttpResponse:
 @sensitive_post_parameters()
 @require_POST
 def log_in(request: HttpRequest) -> HttpResponse:
-    email, password = request.POST.get("email", ""), request.POST.get("password", "")
+    email, password = request.POST.get("email", "").strip(), request.POST.get("password", "")
     customer = authenticate(request, email=email, password=password) or ClosedAccount.reopen(email, password)
     if not customer:
         return pages.refuse(request, 401, "Wrong address or password.")
-    login(request, customer)
+    login(request, customer)  # it changes the CSRF token, so the forms of an old tab cannot act on this customer
     return redirect("/")
 
 
@@ -69,8 +69,11 @@ def edit(request: HttpRequest) -> HttpResponse:
 
 @require_POST
 def delete_account(request: HttpRequest) -> HttpResponse:
-    if not request.user.is_authenticated:
+    if request.user.is_authenticated:
+        request.user.close()
+    elif SESSION_KEY not in request.session and "deleted" not in request.session:
         return pages.refuse(request, 401, "Please log in.")
-    request.user.close()
-    logout(request)
-    return redirect("/")
+    # Unlike logout(), this keeps the cookie, so that the second click of a double click is confirmed too.
+    request.session.clear()
+    request.session["deleted"] = True
+    return render(request, "deleted.html")
