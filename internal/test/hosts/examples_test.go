@@ -24,6 +24,7 @@ import (
 const (
 	shopLoggedIn  = `200 .*action="/edit"`
 	shopLoggedOut = `200 .*action="/log-in"`
+	shopDeleted   = `200 .*You have deleted your account`
 	shopTaken     = `40[09] .*This address has an account`
 )
 
@@ -77,6 +78,22 @@ func TestClientsExampleShopsWorkEndToEndAndStoreNoPersonalData(t *testing.T) {
 			nora.visit("/edit", form, `200 .*name="city" (value=""|[^v])`)
 			s.interrupt()
 			s.checkACopy()
+		})
+	}
+}
+
+func TestClientsExampleShopsInABrowser(t *testing.T) {
+	app := needsClients(t)
+	t.Parallel()
+	checkout, err := filepath.Abs("../../..")
+	must(t, err)
+	for _, name := range []string{"node", "python", "go", "django"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			file := filepath.Join(app, "test/browser/example-shop.js")
+			cmd := copyExample(t, name).command("node", "--test", "--test-reporter=tap", "--test-timeout=900000", file)
+			cmd.Env = append(cmd.Env, "SHOP="+name, "CLOAKROOM_CHECKOUT="+checkout)
+			t.Log(runSuite(t, cmd))
 		})
 	}
 }
@@ -168,6 +185,7 @@ func (s *exampleShop) checkRights() {
 	nora, objected := signUp("Nora Berg", "nora@example.org")
 	ivo, restricted := signUp("Ivo Quell", "ivo@example.org")
 	mia, leaving := signUp("Mia Roth", "mia@example.org")
+	oldForms := map[*shopVisitor]url.Values{ivo: ivo.form("", ""), mia: mia.form("Mia", "mia@example.org")}
 	s.as("access", "principals create privacy --role privacy --out privacy.token")
 	s.as("privacy", "object --purpose newsletter "+objected)
 	s.as("privacy", "restrict --all "+restricted)
@@ -181,7 +199,7 @@ func (s *exampleShop) checkRights() {
 	for _, text := range []string{"quell", "roth", "hopper"} {
 		nora.sees(text)
 	}
-	for _, text := range []string{"b", "--", " ", strings.Repeat("a", 1100)} {
+	for _, text := range []string{"b", "--", strings.Repeat("a", 1100)} {
 		nora.search(text, `400 .*<form method="post" action="/search">(<input[^>]*>)?<p role="alert">Please (type more letters|check the form)\.<`)
 	}
 	for _, email := range []string{"ivo@example.org", "mia@example.org"} {
@@ -191,10 +209,10 @@ func (s *exampleShop) checkRights() {
 		s.visitor().submit("/sign-up", "Somebody", email, shopTaken)
 	}
 	nora.submit("/edit", "Nora Berg", "ivo@example.org", shopTaken)
-	mia.submit("/edit", "Mia", "mia@example.org", "409 .*cannot be changed")
-	for _, v := range []*shopVisitor{ivo, mia} { // their sessions are older than the restriction and the erasure
+	mia.visit("/edit", oldForms[mia], "409 .*cannot be changed")
+	for v, form := range oldForms { // their sessions are older than the restriction and the erasure
 		v.visit("/", nil, shopLoggedOut)
-		v.submit("/delete", "", "", shopLoggedOut)
+		v.visit("/delete", form, shopDeleted)
 	}
 	s.as("privacy", "erase --yes "+leaving) // the next start must not report her as lost
 }
@@ -237,7 +255,7 @@ func (s *exampleShop) checkAnAccount() {
 	}
 	clicks.Wait()
 	zoe.sees("zo", name)
-	if page := zoe.visit("/", nil, shopLoggedIn); strings.Contains(page, "<b>") || strings.Contains(page, `value=""`) {
+	if page := zoe.visit("/", nil, shopLoggedIn); strings.Contains(page, "<b>") || strings.Contains(page, `value="">`) {
 		s.t.Errorf("the name is not escaped:\n%s", page)
 	}
 	other := s.visitor()
@@ -248,7 +266,7 @@ func (s *exampleShop) checkAnAccount() {
 	zoe.submit("/edit", "Zoë King", email, "200 .*<li>Zoë King")
 
 	id := s.pseudonym(email)
-	zoe.submit("/delete", "", "", shopLoggedOut)
+	zoe.submit("/delete", "", "", shopDeleted)
 	zoe.submit("/log-in", "", email, "401")
 	if !s.django {
 		zoe.visit("/sign-up", form, "409") // the old form does not bring the account back
@@ -290,9 +308,8 @@ func (s *exampleShop) checkNarrowGrants(field, value, others string) {
 
 	form = nora.form("N***", "nora@example.org")
 	s.as("access", "principals update app --all-fields --form masked")
-	const refused = `503 .*<main>\s*<p role="alert">Please try again in a minute.</p>\s*</main>`
-	nora.visit("/", nil, refused)
-	nora.visit("/edit", form, refused)
+	nora.visit("/", nil, `503 .*Please try again in a minute.*Your details cannot be shown`)
+	nora.visit("/edit", form, `503 .*Nothing was saved`)
 	s.as("access", "principals update app --form plain")
 	nora.visit("/", nil, `200 .*name="`+field+`" value="`+value+`".*<li>Nora Berg`)
 }

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	shopFormToken   = regexp.MustCompile(`name="(key|version|csrfmiddlewaretoken)" value="(.*?)"`)
+	shopFormToken   = regexp.MustCompile(`name="(key|user|version|csrfmiddlewaretoken)" value="(.*?)"`)
 	shopFormWithGET = regexp.MustCompile(`<form( action="[^"]*")?>|method="get"`)
 	shopListItem    = regexp.MustCompile(`<li>([^<]*)</li>`)
 )
