@@ -9,7 +9,11 @@ import (
 	"cloakroom/client"
 )
 
-var notDone = map[string]string{"/sign-up": "Nothing was saved.", "/edit": "Nothing was saved.", "/delete": "Nothing was deleted."}
+var notDone = map[string]string{
+	"/sign-up": "Nothing was saved.",
+	"/edit":    "Nothing was saved.",
+	"/delete":  "Nothing was deleted.",
+}
 
 // explain returns what to tell the visitor when the form with that action has failed.
 func explain(action string, err error) (status int, message string) {

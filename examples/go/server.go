@@ -93,7 +93,8 @@ func (s *server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	p.send(w, status)
 }
 
-// failedAccount returns as much of the account's page as can be read. It needs no node, because the list falls back to labels.
+// failedAccount returns as much of the account's page as can be read.
+// It needs no node, because the list falls back to labels.
 func (s *server) failedAccount(r *http.Request, user User, status int) page {
 	p := page{UserID: user.ID, Search: r.PostFormValue("q")}
 	var err error
