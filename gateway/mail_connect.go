@@ -65,17 +65,17 @@ func (u *Upstream) connect(from string) (c *smtp.Client, err error) {
 	}
 	host, _, _ := net.SplitHostPort(u.Address)
 	name := cmp.Or(u.Hello, from[strings.LastIndexByte(from, '@')+1:])
-	conn, config := idleConn{raw, u.timeout}, &tls.Config{ServerName: host}
+	var conn net.Conn = idleConn{raw, u.timeout}
+	config := &tls.Config{ServerName: host}
 	switch u.TLS {
 	case "off":
-		c = smtp.NewClient(conn)
 	case "implicit":
-		c = smtp.NewClient(tls.Client(conn, config))
+		conn = tls.Client(conn, config)
 	default:
-		c, err = startTLS(conn, config, name)
+		conn, err = startTLS(conn, config, name)
 	}
 	if err == nil {
-		err = c.Hello(name)
+		c, err = greet(conn, name)
 	}
 	if err == nil && u.Username != "" {
 		login := sasl.NewPlainClient("", u.Username, u.password)
@@ -91,8 +91,33 @@ func (u *Upstream) connect(from string) (c *smtp.Client, err error) {
 	return c, nil
 }
 
+// greet sends EHLO. The keywords of the answer have no case (RFC 5321, section 2.4), but go-smtp knows them only in capitals.
+func greet(conn net.Conn, name string) (*smtp.Client, error) {
+	upper := &upperCaseConn{Conn: conn, enabled: true}
+	c := smtp.NewClient(upper)
+	err := c.Hello(name)
+	upper.enabled = false
+	return c, err
+}
+
+// upperCaseConn reads ASCII letters as capitals while it is enabled.
+type upperCaseConn struct {
+	net.Conn
+	enabled bool
+}
+
+func (c *upperCaseConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	for i, letter := range b[:n] {
+		if c.enabled && 'a' <= letter && letter <= 'z' {
+			b[i] -= 'a' - 'A'
+		}
+	}
+	return n, err
+}
+
 // startTLS replaces smtp.NewClientStartTLS, which always greets as localhost.
-func startTLS(conn net.Conn, config *tls.Config, name string) (*smtp.Client, error) {
+func startTLS(conn net.Conn, config *tls.Config, name string) (net.Conn, error) {
 	if err := smtp.NewClient(conn).Hello(name); err != nil {
 		return nil, err
 	}
@@ -106,7 +131,7 @@ func startTLS(conn net.Conn, config *tls.Config, name string) (*smtp.Client, err
 		return nil, &smtp.SMTPError{Code: code, Message: "to STARTTLS: " + text}
 	}
 	secure := tls.Client(conn, config)
-	return smtp.NewClient(greetedConn{secure, io.MultiReader(strings.NewReader("220 ready\r\n"), secure)}), nil
+	return greetedConn{secure, io.MultiReader(strings.NewReader("220 ready\r\n"), secure)}, nil
 }
 
 // greetedConn supplies the greeting that a new client waits for. A server sends none after STARTTLS.

@@ -109,16 +109,30 @@ func (s *mailSession) Data(data io.Reader) error {
 	} else if err != nil || len(s.recipients) == 0 {
 		return s.count(errBusy)
 	}
+	return s.sendToAll(template)
+}
+
+// sendToAll tries every recipient, unless the relay gets no connection to the upstream, for which each would wait again.
+func (s *mailSession) sendToAll(template *mailtemplate.Template) error {
 	var failure *smtp.SMTPError
 	var unsent []string // positions, from 1
+	connected := true
 	for i, id := range s.recipients {
-		if failure != nil && failure.Temporary() { // the application will repeat the mail for all of them
+		if !connected {
 			unsent = append(unsent, fmt.Sprint(i+1))
-		} else if refusal := s.send(template, id); refusal != nil {
-			failure, unsent = s.count(refusal), append(unsent, fmt.Sprint(i+1))
-		} else {
-			s.relay.metrics.mails.WithLabelValues("sent").Inc()
+			continue
 		}
+		refusal := s.send(template, id)
+		if refusal == nil {
+			s.relay.metrics.mails.WithLabelValues("sent").Inc()
+			continue
+		}
+		s.count(refusal)
+		unsent = append(unsent, fmt.Sprint(i+1))
+		if failure == nil || !failure.Temporary() { // after a 5xx, the application would not repeat a deferred copy
+			failure = refusal
+		}
+		connected = !errors.Is(refusal, errNoConnection) && !errors.Is(refusal, errBusy)
 	}
 	if failure == nil {
 		return nil

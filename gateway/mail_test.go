@@ -119,8 +119,12 @@ func mailToSeveral(m *mailRig) {
 	m.equal("each sees only their own name", m.upstream.take(), "bounces ada Ada Quillfeather, "+label(bob)+" | bounces bob "+label(ada)+", Bob Quillfeather")
 	m.equal("one is refused", c.send("orders", "\r\nx", ada, gone, bob), "554 5.0.0 The upstream refused the recipient or the mail. The mail was sent to all accepted recipients but number 2")
 	m.equal("the mails", m.upstream.take(), "bounces ada x | bounces bob x")
-	m.contains("one is deferred", c.send("orders", "\r\nx", ada, full, bob), "451 4.4.1 The upstream does not take the mail now: try again later. The mail was sent to all accepted recipients but number 2,3")
-	m.equal("the mails", m.upstream.take(), "bounces ada x")
+	m.contains("one is deferred", c.send("orders", "\r\nx", ada, full, bob), "451 4.4.1 The upstream does not take the mail now: try again later. The mail was sent to all accepted recipients but number 2")
+	m.equal("the mails", m.upstream.take(), "bounces ada x | bounces bob x")
+	answer := c.send("orders", "\r\nx", m.person("Dies", ""), m.person("Odd", ""), full, gone, bob)
+	m.contains("a later refusal does not hide that some are deferred", answer, "451 4.4.")
+	m.contains("those without a copy", answer, "but number 1,2,3,4")
+	m.equal("the mails", m.upstream.take(), "bounces bob x")
 }
 
 func mailAboutOthers(m *mailRig) {
@@ -242,7 +246,9 @@ func mailWhileUnreachable(m *mailRig) {
 	m.edit(m.upstream.Addr, silent.Addr().String()+", timeout: 1s")
 	m.restart()
 	c := m.connect("shop")
-	m.contains("an upstream that hangs", c.send("orders", "\r\nx", ada), "451 4.4.1")
+	m.contains("an upstream that hangs", c.send("orders", "\r\nx", ada, m.person("Bob", "")), "451 4.4.1")
+	m.Await(m.relay, "a mail was deferred")
+	m.equal("attempts to connect", strings.Count(m.relay.Log.String(), "step=connect"), 1)
 	silent.Close()
 	m.contains("no upstream", c.send("orders", "\r\nx", ada), "451 4.4.1")
 

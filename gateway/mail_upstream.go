@@ -13,6 +13,7 @@ import (
 )
 
 var (
+	errNoConnection    = reply(451, 4, 1, "The relay cannot connect or log in to the upstream: try again later")
 	errNoUpstream      = reply(451, 4, 1, "The upstream does not take the mail now: try again later")
 	errUpstreamUnknown = reply(451, 4, 2, "The upstream did not confirm the mail, but may have sent it")
 	errUpstreamRefused = reply(554, 0, 0, "The upstream refused the recipient or the mail")
@@ -35,7 +36,7 @@ func (s *mailSession) deliver(to string, write func(w io.Writer, sevenBit bool) 
 	if s.upstream == nil {
 		var err error
 		if s.upstream, err = s.relay.cfg.Mail.Upstream.connect(s.sender.from.Address); err != nil {
-			return s.upstreamFailed("connect", err, errNoUpstream)
+			return s.upstreamFailed("connect", err, errNoConnection)
 		}
 		if takes, _ := s.upstream.Extension("SMTPUTF8"); options.UTF8 && !takes {
 			return s.upstreamFailed("RCPT", errors.New("the address needs SMTPUTF8"), errUpstreamRefused)

@@ -17,7 +17,7 @@ func TestRedactKeepsAnSMTPErrorsReasonAndDropsPersonalData(t *testing.T) {
 
 func TestTheRelayGreetsAndLogsInUpstreamButNotAfterAFailedSTARTTLS(t *testing.T) {
 	for mode, c := range map[string]struct{ answers, want string }{
-		"off":      {"220 hi|250-hi\r\n250 AUTH LOGIN|334 VXNlciBOYW1l|334 cGFzc3dvcmQ=|235 ok", "EHLO shop.example|AUTH LOGIN|dQ==|cA==|"},
+		"off":      {"220 hi|250-hi\r\n250 auth login|334 VXNlciBOYW1l|334 cGFzc3dvcmQ=|235 ok", "EHLO shop.example|AUTH LOGIN|dQ==|cA==|"},
 		"starttls": {"220 hi|250-hi\r\n250 AUTH LOGIN|502 no", "EHLO shop.example|STARTTLS|"},
 	} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -144,6 +144,7 @@ func (p *parser) parsePart(header textproto.Header, body io.Reader, defaultType 
 	if strings.Contains(decoded, "-----BEGIN PGP MESSAGE-----") || strings.HasPrefix(decoded, "-----BEGIN PGP SIGNED MESSAGE-----") {
 		return nil, errSigned
 	}
+	decoded = result.displayedLines(decoded)
 	if result.mediaType == "text/html" {
 		result.text = parseHTML(decoded)
 	} else {

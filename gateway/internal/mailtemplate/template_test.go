@@ -111,6 +111,27 @@ func TestMarkersAreFilledInEveryEncoding(t *testing.T) {
 	}
 }
 
+func TestAFilledTextKeepsItsLines(t *testing.T) {
+	const (
+		quoted = "Content-Transfer-Encoding: quoted-printable\r\n\r\n"
+		flowed = "Content-Type: text/plain; format=flowed\r\n\r\n"
+		delSp  = "Content-Type: text/plain; format=Flowed; DelSp=Yes\r\n\r\n"
+	)
+	for _, c := range []struct{ source, want string }{
+		{quoted + "ADA,=0D\r\n=0D\r\nbye=0D\r\n", "Zoe,\r\n\r\nbye\r\n"},
+		{quoted + "ADA=0D=C3=BC=0Abye", "Zoe\r\nü\r\nbye"},
+		{"\r\nADA \r\n bye \r\n", "Zoe \r\n bye \r\n"},
+		{flowed + "ADA, one \r\nline\r\n From here\r\n-- \r\nShop", "Zoe, one line\r\nFrom here\r\n-- \r\nShop"},
+		{flowed + "> ADA \r\n> wrote \r\n>> deeper \r\nend \r\n-- \r\n", "> Zoe wrote \r\n>> deeper \r\nend \r\n-- \r\n"},
+		{flowed + "ADA \r\n\r\nbye\r\n", "Zoe \r\nbye\r\n"},
+		{delSp + "ADA,  \r\nhttps://x.example/abc \r\ndef\r\n", "Zoe, https://x.example/abcdef\r\n"},
+		{delSp + ada.Marker()[:9] + " \r\n" + ada.Marker()[9:], "Zoe"},
+		{delSp + "ADA https://x.example/? \r\nADA", "Zoe https://x.example/?ADA"},
+	} {
+		equal(t, c.source, mustFill(t, c.source, "Zoe").parts, []string{marked(c.want)})
+	}
+}
+
 func TestNoNameGetsIntoAURL(t *testing.T) {
 	for source, want := range map[string]string{
 		"@ADA (ADA) ADA's *ADA* \"ADA\" ADA. ADA様 <ADA>":      "@Zoe (Zoe) Zoe's *Zoe* \"Zoe\" Zoe. Zoe様 <Zoe>",
