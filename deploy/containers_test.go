@@ -143,6 +143,7 @@ func TestGatewayManifestsRunReadOnlyContainersWithoutCapabilities(t *testing.T) 
 	expect(t, service, map[string]any{
 		"read_only": true, "cap_drop": "[ALL]", "memswap_limit": at(service, "mem_limit"), "ulimits core": 0,
 		"ports": "[127.0.0.1:8300:8300]", "volumes": "[./gateway:/etc/cloakroom:ro,z]",
+		"stop_grace_period": "30s", // a gateway takes up to 20
 	})
 
 	all := map[string]any{}

@@ -17,6 +17,8 @@ services:
     <<: *gateway
     command: [gateway, run, --config, /etc/cloakroom/gateway.yaml]
     restart: unless-stopped
+    # A stopping gateway waits up to 20 seconds for its requests and mails. Compose's default is 10.
+    stop_grace_period: 30s
     # The image has no CA certificates, and the provider's certificate needs one.
     environment: { SSL_CERT_FILE: /etc/cloakroom/provider-ca.pem }
     ports: ["127.0.0.1:8300:8300"]
