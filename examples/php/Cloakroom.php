@@ -6,6 +6,7 @@ declare(strict_types=1);
 
 namespace App;
 
+use ArrayObject;
 use SensitiveParameter;
 use SensitiveParameterValue;
 
@@ -122,10 +123,11 @@ final class Cloakroom
     public function read(string $id, array $fields): array
     {
         $path = self::path($id) . '?fields=' . implode(',', array_map(rawurlencode(...), $fields));
-        [$person, $received] = $this->call('GET', $path, null, ['Cloakroom-Consistency' => 'linearizable']);
+        [$person, $received, $text] = $this->call('GET', $path, null, ['Cloakroom-Consistency' => 'linearizable']);
         $withheld = explode(',', $received['cloakroom-withheld'] ?? '');
         $visible = in_array('*', $withheld, true) ? [] : array_diff($fields, $withheld);
-        return ['version' => $person['version'], 'fields' => $person['fields'] + array_fill_keys($visible, null)];
+        $values = (array) (json_decode($text)->fields ?? $person['fields']); // PHP has no object for a key that begins with \0
+        return ['version' => $person['version'], 'fields' => array_map(self::toArrays(...), $values) + array_fill_keys($visible, null)];
     }
 
     /**
@@ -151,7 +153,7 @@ final class Cloakroom
     /**
      * Only a broken connection or a 504 is tried again. After a 503, the proxy has tried the nodes, and waiting would hold a worker.
      * @param array<string, string> $headers
-     * @return array{array<string, mixed>, array<string, string>} the answer and its headers
+     * @return array{array<string, mixed>, array<string, string>, string} the answer, its headers and its text
      */
     private function call(
         string $method,
@@ -189,7 +191,7 @@ final class Cloakroom
             $text = curl_exec($curl);
             $status = curl_getinfo($curl, CURLINFO_RESPONSE_CODE);
             if ($text !== false && $status !== 504) {
-                return [self::decode($status, $text), $received];
+                return [self::decode($status, $text), $received, $text];
             }
         }
         throw new CloakroomError('unavailable');
@@ -208,10 +210,21 @@ final class Cloakroom
         throw new CloakroomError($status < 300 || $status >= 500 ? 'unavailable' : "status-$status");
     }
 
+    /** Turns JSON's objects into arrays. One that would then be stored as a list, such as {}, becomes an ArrayObject. */
+    private static function toArrays(#[SensitiveParameter] mixed $value): mixed
+    {
+        if (!is_array($value) && !is_object($value)) {
+            return $value;
+        }
+        $members = array_map(self::toArrays(...), (array) $value);
+        return is_object($value) && array_is_list($members) ? new ArrayObject($members) : $members;
+    }
+
     /** @param array<string, mixed> $body */
     private static function encode(#[SensitiveParameter] array $body): string
     {
-        return json_encode($body) ?: throw new CloakroomError(json_last_error() === JSON_ERROR_UTF8 ? 'invalid-utf8' : 'malformed');
+        return json_encode($body, JSON_PRESERVE_ZERO_FRACTION)
+            ?: throw new CloakroomError(json_last_error() === JSON_ERROR_UTF8 ? 'invalid-utf8' : 'malformed');
     }
 
     private static function path(string $id): string

@@ -45,7 +45,7 @@ func TestIntegrationSitesFilesWorkWithOneNode(t *testing.T) {
 	outside := r.folder
 	r.folder = filepath.Join(outside, "shop")
 	must(t, os.Mkdir(r.folder, 0o700))
-	r.save(t, "schema.yaml", blocks["yaml"][0]+"  - {name: note, type: text, purposes: [contact], max_retention: 10y}\n")
+	r.save(t, "schema.yaml", blocks["yaml"][0]+"  - {name: note, type: text, purposes: [contact], max_retention: 10y}\n"+typedFields)
 	startLine(t, r, blocks["sh"][0], "--listen "+addrs[0]).AwaitLine(t, "In the same folder", defaultTimeout)
 	shop := addCustomers(t, outside, addrs[0], addrs[1])
 	t.Run("manual", func(t *testing.T) { runSitesPage(t, r, addrs[0]) })
@@ -64,6 +64,7 @@ func TestIntegrationSitesFilesWorkWithOneNode(t *testing.T) {
 			t.Run("sign-up", c.checkSignUp)
 			t.Run("claim", c.checkClaim)
 			t.Run("edit", c.checkEdit)
+			t.Run("types", c.checkTypes)
 			t.Run("outage", c.checkOutage)
 			t.Run("deadline", c.checkDeadline)
 			c.process.AwaitLine(t, "showing labels: unauthenticated", defaultTimeout)

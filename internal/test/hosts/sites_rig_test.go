@@ -39,8 +39,9 @@ func phpFPM() string {
 }
 
 // languageSite is a site in testdata/sites, which uses its language's file in examples. It has one page for each call of that file,
-// and /about. A page takes the call's arguments as JSON, with invalid UTF-8 in place of the text INVALID, and answers with the
-// call's result or error.
+// /about, and /save-again, which reads fields and stores them again, with a date of the language's own type in Ruby and Java.
+// A page takes the call's arguments as JSON, with invalid UTF-8 in place of the text INVALID, and answers with the call's result
+// or error.
 type languageSite struct {
 	language, url string
 	process       *Process

@@ -8,6 +8,7 @@ import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
+import java.time.LocalDate;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Executors;
@@ -55,6 +56,11 @@ public final class Site {
             case "/log-in" -> CLOAKROOM.findByEmail(form.path("email").textValue()).orElse(null);
             case "/read" -> CLOAKROOM.read(id, list(form.get("fields")));
             case "/edit" -> CLOAKROOM.edit(id, form.path("version").textValue(), map(form.get("fields")));
+            case "/save-again" -> {
+                Cloakroom.Person person = CLOAKROOM.read(id, list(form.get("fields")));
+                person.fields().compute("born", (field, text) -> LocalDate.parse((String) text));
+                yield CLOAKROOM.edit(id, person.version(), person.fields());
+            }
             case "/erase" -> {
                 CLOAKROOM.scheduleErasure(id);
                 yield null;

@@ -23,6 +23,7 @@ try {
         '/log-in' => $cloakroom->findByEmail($form['email']),
         '/read' => $cloakroom->read($form['id'], $form['fields']),
         '/edit' => $cloakroom->edit($form['id'], $form['version'], $form['fields']),
+        '/save-again' => $cloakroom->edit($form['id'], ...array_values($cloakroom->read($form['id'], $form['fields']))),
         '/erase' => $cloakroom->scheduleErasure($form['id']),
     }];
 } catch (CloakroomError $error) {

@@ -2,6 +2,7 @@
 
 # A site for sites_rig_test.go, which describes its pages.
 
+require 'date'
 require 'webrick'
 require_relative '../../../../../examples/ruby/cloakroom'
 
@@ -14,6 +15,10 @@ pages = {
   '/log-in' => ->(form) { cloakroom.find_by_email(form['email']) },
   '/read' => ->(form) { cloakroom.read(form['id'], form['fields']) },
   '/edit' => ->(form) { cloakroom.edit(form['id'], form['version'], form['fields']) },
+  '/save-again' => lambda do |form|
+    cloakroom.read(form['id'], form['fields']) => { version:, fields: }
+    cloakroom.edit(form['id'], version, fields.merge('born' => Date.iso8601(fields['born'])))
+  end,
   '/erase' => ->(form) { cloakroom.schedule_erasure(form['id']) }
 }
 
