@@ -27,6 +27,7 @@ type haproxy struct {
 	URL    string
 	dns    *dnsServer
 	folder string
+	config string // the file's path
 }
 
 // startHAProxy starts the shipped file for the nodes at ips, which share a port. edits are further pairs of old and new text.
@@ -37,6 +38,7 @@ func startHAProxy(t *testing.T, ca, port string, ips []string, edits ...string) 
 	addrs, err := ports.Free(1)
 	must(t, err)
 	h := &haproxy{URL: "http://" + addrs[0], dns: serveDNS(t, conn), folder: t.TempDir()}
+	h.config = filepath.Join(h.folder, "haproxy.cfg")
 	h.dns.set(sharedLabel, ips...)
 
 	config := readText(t, "../../../deploy/haproxy/haproxy.cfg")
@@ -53,17 +55,23 @@ func startHAProxy(t *testing.T, ca, port string, ips []string, edits ...string) 
 		config = strings.Replace(config, edits[i], edits[i+1], 1)
 	}
 	must(t, os.WriteFile(filepath.Join(h.folder, "cloakroom-ca.pem"), []byte(ca), 0o600))
-	must(t, os.WriteFile(filepath.Join(h.folder, "haproxy.cfg"), []byte(config), 0o600))
+	must(t, os.WriteFile(h.config, []byte(config), 0o600))
 
-	cmd := exec.Command("haproxy", "-db", "-f", "haproxy.cfg")
-	cmd.Dir = h.folder
-	h.Process = start(t, cmd)
+	h.Process = start(t, h.command("-db"))
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("HAProxy printed:\n%s", h.Log())
 		}
 	})
 	return h
+}
+
+// command returns HAProxy with the file. The C library asks no name server, so it knows only the names of /etc/hosts.
+func (h *haproxy) command(flags ...string) *exec.Cmd {
+	cmd := exec.Command("haproxy", append(flags, "-f", h.config)...)
+	cmd.Dir = h.folder
+	cmd.Env = append(os.Environ(), "RES_OPTIONS=attempts:0")
+	return cmd
 }
 
 // awaitReady waits until a node answers through the proxy.

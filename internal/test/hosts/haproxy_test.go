@@ -6,12 +6,14 @@ import (
 	"bufio"
 	"crypto/tls"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"log"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os/exec"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,6 +27,8 @@ type stubNodes struct {
 	*haproxy
 	client      *http.Client
 	connections atomic.Int64 // those that have carried a call
+	checks      atomic.Int64
+	unnamed     atomic.Int64 // calls and checks without stubName as their SNI
 
 	mu       sync.Mutex
 	attempts map[string][]stubAttempt
@@ -41,10 +45,12 @@ const stubName = "cloakroom.example.com"
 
 // startStubNodes starts the stand-ins and the proxy. edits change the proxy's file.
 func startStubNodes(t *testing.T, edits ...string) *stubNodes {
+	return startStubNodesAt(t, freePort(t), []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}, edits...)
+}
+
+func startStubNodesAt(t *testing.T, port string, ips []string, edits ...string) *stubNodes {
 	s := &stubNodes{attempts: map[string][]stubAttempt{}, peers: map[string]bool{}}
 	s.client = &http.Client{Timeout: defaultTimeout, Transport: &http.Transport{DisableKeepAlives: true}} // as in PHP
-	port := freePort(t)
-	ips := []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}
 	var ca []byte
 	for _, ip := range ips {
 		listener, err := net.Listen("tcp", ip+":"+port)
@@ -62,7 +68,11 @@ func startStubNodes(t *testing.T, edits ...string) *stubNodes {
 var withoutChecks = []string{"default-server check", "default-server no-check", "timeout connect 400ms", "timeout connect 10s"}
 
 func (s *stubNodes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.TLS.ServerName != stubName {
+		s.unnamed.Add(1)
+	}
 	if r.URL.Path == "/readyz" {
+		s.checks.Add(1)
 		return
 	}
 	size, _ := io.Copy(io.Discard, r.Body) // a short body shows in size
@@ -287,6 +297,71 @@ func TestIntegrationHAProxyVerifiesTheNodes(t *testing.T) {
 			}
 		})
 	}
+}
+
+// From 3.3 on, HAProxy's default is to send the Host of the site's request as SNI, and to expect that in the certificate.
+func TestIntegrationHAProxySendsTheClustersNameAsSNI(t *testing.T) {
+	integration(t, "haproxy")
+	t.Parallel()
+	s := startStubNodes(t)
+	Await(t, defaultTimeout, func() error {
+		if s.checks.Load() == 0 {
+			return errors.New("no check has arrived")
+		}
+		return nil
+	})
+	s.awaitReady(t)
+	if n := s.unnamed.Load(); n > 0 {
+		t.Errorf("%d calls and checks lacked the name", n)
+	}
+}
+
+func TestIntegrationHAProxyTakesAListOfAddresses(t *testing.T) {
+	integration(t, "haproxy")
+	t.Parallel()
+	port := freePort(t)
+	config := readText(t, "../../../deploy/haproxy/haproxy.cfg")
+	_, byName, _ := strings.Cut(config, "for each node.\n")
+	_, list, _ := strings.Cut(readText(t, "../../../docs/operate/haproxy.md"), "```haproxy\n")
+	list, _, _ = strings.Cut(list, "```")
+	list = strings.NewReplacer("192.0.2.", "127.0.0.", ":8200", ":"+port).Replace(list)
+	s := startStubNodesAt(t, port, []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}, append([]string{byName, list}, withoutChecks...)...)
+	s.dns.fail(true)
+	s.awaitReady(t)
+	if status, attempts := s.call(t, "POST /v1/resolve", "{}", "503 close"); status != http.StatusOK || len(attempts) != 3 {
+		t.Errorf("status %d after %v, want 200 at the third attempt", status, attempts)
+	}
+	if _, stderr, code := run(s.reloadCheck()); code != 0 {
+		t.Errorf("a reload is refused: %s", stderr)
+	}
+}
+
+// reloadCheck returns what Debian's unit runs before it signals a reload.
+func (h *haproxy) reloadCheck() *exec.Cmd {
+	check := h.command("-Ws", "-c", "-q")
+	check.Env = append(check.Env, fmt.Sprint("MAINPID=", h.PID()))
+	return check
+}
+
+// A reload starts a new process, which must not wait for an answer to HAProxy's own question to DNS.
+func TestIntegrationHAProxyKeepsItsNodesThroughAReload(t *testing.T) {
+	integration(t, "haproxy")
+	t.Parallel()
+	t.Run("the system knows the name", func(t *testing.T) {
+		// HAProxy's name server does not know localhost.
+		s := startStubNodesAt(t, freePort(t), []string{"127.0.0.1"}, append([]string{"${CLOAKROOM_NAME}:", "ipv4@localhost:"}, withoutChecks...)...)
+		s.awaitReady(t)
+		if _, stderr, code := run(s.reloadCheck()); code != 0 {
+			t.Errorf("a reload is refused: %s", stderr)
+		}
+	})
+	t.Run("the system's DNS is down", func(t *testing.T) {
+		s := startStubNodes(t, withoutChecks...)
+		s.awaitReady(t) // a start does not need it
+		if _, _, code := run(s.reloadCheck()); code == 0 {
+			t.Error("a reload is allowed, and would forget the nodes")
+		}
+	})
 }
 
 // HAProxy's default is to drop the nodes after 30 seconds without an answer from DNS.
