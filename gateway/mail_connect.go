@@ -91,7 +91,8 @@ func (u *Upstream) connect(from string) (c *smtp.Client, err error) {
 	return c, nil
 }
 
-// greet sends EHLO. The keywords of the answer have no case (RFC 5321, section 2.4), but go-smtp knows them only in capitals.
+// greet sends EHLO. The keywords of the answer have no case (RFC 5321, section 2.4),
+// but go-smtp knows them only in capitals.
 func greet(conn net.Conn, name string) (*smtp.Client, error) {
 	upper := &upperCaseConn{Conn: conn, enabled: true}
 	c := smtp.NewClient(upper)

@@ -112,7 +112,7 @@ func (s *mailSession) Data(data io.Reader) error {
 	return s.sendToAll(template)
 }
 
-// sendToAll tries every recipient, unless the relay gets no connection to the upstream, for which each would wait again.
+// sendToAll tries every recipient. It stops only if it gets no connection, for which each would wait again.
 func (s *mailSession) sendToAll(template *mailtemplate.Template) error {
 	var failure *smtp.SMTPError
 	var unsent []string // positions, from 1

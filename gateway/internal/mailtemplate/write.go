@@ -73,7 +73,7 @@ func (p *part) write(c Copy, begin func(textproto.Header) (io.Writer, error)) er
 			header.Del("Content-Transfer-Encoding")
 		}
 	case len(p.text.markers) > 0:
-		header.Set("Content-Type", p.mediaType+"; charset=utf-8") // without format=flowed, whose lines are joined by now
+		header.Set("Content-Type", p.mediaType+"; charset=utf-8") // flowed lines are joined by now
 		header.Set("Content-Transfer-Encoding", "quoted-printable")
 	case encode:
 		return p.writeBase64(header, begin)
