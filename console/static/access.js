@@ -4,7 +4,21 @@
 import { call } from "./api.js";
 import { confirm, typeToConfirm } from "./dialog.js";
 import { html } from "./markup.js";
-import { ago, badge, button, capital, card, count, listOf, number, problem, table, time, whoseJob } from "./parts.js";
+import {
+  ago,
+  badge,
+  button,
+  capital,
+  card,
+  count,
+  listOf,
+  longName,
+  number,
+  problem,
+  table,
+  time,
+  whoseJob,
+} from "./parts.js";
 import { holder, holders, isReady, load, redraw, state } from "./state.js";
 
 /** @type {Loaded<Principal[] | null>} */
@@ -180,7 +194,7 @@ function principalList() {
   const rows = matches
     .slice(0, shown)
     .map((p) => [
-      p.name,
+      longName(p.name),
       badge(
         p.state,
         /** @type {const} */ ({ live: "good", suspended: "warn", expired: "plain", revoked: "plain" })[p.state],

@@ -42,20 +42,24 @@ async function removeWorkers() {
 
 /**
  * Exchanges the code in the address, if it has one, for the secret. The secret lasts as long as the tab.
+ * A sign-in clears what the tab has kept for its earlier user.
  * Under a service worker, which would see both, the page is signed out.
  */
 export async function signIn() {
   const code = location.hash.match(/^#code=(\w+)/)?.[1];
   if (code) history.replaceState(null, "", "/");
   if (await removeWorkers()) {
-    sessionStorage.removeItem(SECRET);
+    sessionStorage.clear();
     throw new CallError({
       kind: "signed-out",
       text: "Another program that used this port has left a service worker in your browser. This page has removed it.",
       hint: "The worker may have seen the code in the address. Stop the command, close this tab, and start the console on another port.",
     });
   }
-  if (code) sessionStorage.setItem(SECRET, await post("/sign-in", code, {}));
+  if (!code) return;
+  const secret = await post("/sign-in", code, {});
+  sessionStorage.clear();
+  sessionStorage.setItem(SECRET, secret);
 }
 
 /**

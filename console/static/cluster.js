@@ -2,7 +2,7 @@
 
 /** @import { Content, Finding, Group, NodeStatus, Snapshot, Status, View } from "./types.js" */
 import { html, svg } from "./markup.js";
-import { ago, badge, bytes, capital, card, count, number, prose, table, time, whoseJob } from "./parts.js";
+import { ago, badge, bytes, capital, card, count, longName, number, prose, table, time, whoseJob } from "./parts.js";
 import { CHART_SPAN, holder, isOld, isReady, state } from "./state.js";
 
 /** @type {View} */
@@ -210,7 +210,7 @@ function mapRow(status, node, groups) {
   const [used, free] = [node.memory_used ?? 0, node.memory_free ?? 0];
   const room = node.memory_room ?? 0;
   return html`<tr>
-    <th scope="row">${node.name}</th>
+    <th scope="row">${longName(node.name)}</th>
     <td>${listed?.waits ? badge("waits", "warn") : !up ? badge("down", "bad") : listed?.drain ? badge("draining", "warn") : badge("up", "good")}</td>
     <td>${room > 0 ? html`<meter class=${node.memory_low ? "low" : ""} value=${(room - free) / room} aria-label="Memory of ${node.name}"></meter> ${bytes(used)}` : ""}</td>
     <td class="end ${node.disk_low ? "low" : ""}">${node.disk_free ? bytes(node.disk_free) : ""}</td>

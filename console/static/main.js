@@ -4,12 +4,13 @@
 import { access } from "./access.js";
 import { CallError, call, kindOf, signIn } from "./api.js";
 import { cluster } from "./cluster.js";
+import { repairFocus } from "./focus.js";
 import { render } from "./lit-html.js";
 import { html } from "./markup.js";
-import { nodes } from "./nodes.js";
+import { followJoin, nodes } from "./nodes.js";
 import { ago, badge, capital, problem, prose } from "./parts.js";
 import { privacy } from "./privacy.js";
-import { holder, isOld, loadSnapshot, state } from "./state.js";
+import { closure, holder, isOld, loadSnapshot, state } from "./state.js";
 
 /** @type {Record<string, View>} */
 const views = { "#cluster": cluster, "#nodes": nodes, "#access": access, "#privacy": privacy };
@@ -27,12 +28,6 @@ function home() {
 let first;
 const currentView = () => views[location.hash] ?? first ?? cluster;
 const signedOut = () => kindOf(state.snapshot.error) === "signed-out";
-
-/** Returns the finding that the cluster is sealed or restored, which explains all else. */
-function closure() {
-  const { value, error } = state.snapshot;
-  return error ? undefined : value?.report.problems.find((f) => f.code === "sealed" || f.code === "restored");
-}
 
 function healthBadge() {
   const { value, error } = state.snapshot;
@@ -95,10 +90,8 @@ function page() {
 function draw() {
   if (state.snapshot.value) first ??= home();
   document.title = `${currentView().title} – Cloakroom`;
-  const focused = document.activeElement;
   render(page(), document.body);
-  // A row may go, and take the focused button with it.
-  if (focused && !focused.isConnected) document.querySelector("main")?.querySelector("h1")?.focus();
+  repairFocus();
 }
 
 let wake = () => {};
@@ -110,6 +103,7 @@ async function poll() {
       setTimeout(wake, INTERVAL);
     });
     if (!signedOut()) await loadSnapshot();
+    followJoin();
     if (!state.snapshot.error) currentView().refresh?.();
     await pause;
   }
@@ -123,17 +117,21 @@ async function start() {
   } catch (error) {
     state.snapshot.error = error;
   }
-  draw();
 }
 
 addEventListener("redraw", draw);
 addEventListener("refresh", () => wake());
 addEventListener("hashchange", async () => {
   document.querySelector("dialog")?.close();
-  if (location.hash.startsWith("#code=")) await start();
+  state.notice.until = 0;
+  if (location.hash.startsWith("#code=")) {
+    await start();
+    if (!state.snapshot.error) return location.reload(); // the views hold what the earlier user has opened
+  }
   draw();
   wake();
 });
 setInterval(draw, INTERVAL); // the age of the figures grows also while a call hangs
 await start();
+draw();
 poll();

@@ -5,12 +5,12 @@ import { call } from "./api.js";
 import { isUp } from "./cluster.js";
 import { confirm, typeToConfirm } from "./dialog.js";
 import { html } from "./markup.js";
-import { badge, button, card, download, prose, table, whoseJob } from "./parts.js";
+import { badge, button, card, download, longName, prose, table, whoseJob } from "./parts.js";
 import { holder, isOld, redraw, state } from "./state.js";
 
 /**
  * The node that the user is adding, and the join token until it is used.
- * @type {{ name: string, config: string, token: string } | undefined}
+ * @type {{ name: string, config: string, token: string, arrived?: boolean } | undefined}
  */
 let joining;
 
@@ -27,7 +27,7 @@ export const nodes = {
       .filter((n) => n.state !== "removed" || unwiped.includes(n.name))
       .toSorted((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
     const rows = list.map((n) => [
-      n.name,
+      longName(n.name),
       stateOf(n),
       html`<code>${n.address}</code>${n.zone && html` <small>${n.zone}</small>`}`,
       n.version,
@@ -140,6 +140,33 @@ operator:
 `;
 }
 
+const members = () => state.known?.nodes.filter((n) => n.state !== "removed") ?? [];
+
+/**
+ * Throws if no node could join with that name and address.
+ * @param {Inputs} inputs
+ */
+function checkNewNode({ name, address }) {
+  if (members().some((n) => n.name === name)) {
+    throw new Error(`A member has the name ${name}. Choose another, or remove that node first.`);
+  }
+  const colon = address.lastIndexOf(":");
+  const port = Number(address.slice(colon + 1));
+  if (port < 1 || port > 65_535) throw new Error("The port must be between 1 and 65535.");
+  const wanted = `${address.slice(0, colon).toLowerCase()}:${port}`;
+  const owner = members().find((n) => n.address?.toLowerCase() === wanted);
+  if (owner) throw new Error(`The member ${owner.name} has that address. Choose another, or remove that node first.`);
+}
+
+/** Closes the card of a new node that has arrived and is removed again, because its join token is spent. */
+export function followJoin() {
+  if (!joining) return;
+  const { name, arrived } = joining;
+  if (members().some((n) => n.name === name)) joining.arrived = true;
+  else if (arrived) joining = undefined;
+  redraw();
+}
+
 /** @param {Holder} holder */
 function add(holder) {
   confirm({
@@ -154,9 +181,7 @@ function add(holder) {
       <label>Zone, if your nodes have zones<input name="zone" pattern=${NAME} title=${NAME_RULE} autocomplete="off"></label>`,
     command: () => ["join-token", "create", "--out", "join.token"],
     async run(inputs) {
-      const same = state.known?.nodes.find((n) => n.name === inputs.name);
-      if (same && same.state !== "removed")
-        throw new Error(`A member has the name ${same.name}. Choose another, or remove that node first.`);
+      checkNewNode(inputs);
       joining = { name: inputs.name, config: configOf(inputs), token: await call("join-token", { as: holder.as }) };
       return "";
     },
@@ -165,7 +190,7 @@ function add(holder) {
 
 /** @param {NonNullable<typeof joining>} join */
 function joinSteps({ name, config, token }) {
-  const node = state.known?.nodes.find((n) => n.name === name && n.state !== "removed");
+  const node = members().find((n) => n.name === name);
   const joined = Boolean(node && node.state !== "pending" && answers(node));
   const step = (/** @type {boolean} */ done, /** @type {Content} */ body) =>
     html`<li class=${done ? "done" : ""}>${body}</li>`;

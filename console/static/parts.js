@@ -50,6 +50,12 @@ export const prose = (text) => text.split("`").map((part, i) => (i % 2 ? html`<c
 export const badge = (text, tone = "plain") => html`<span class="badge ${tone}">${text}</span>`;
 
 /**
+ * Shows the name of a node or a principal in a table, where a long one wraps.
+ * @param {string} name
+ */
+export const longName = (name) => html`<span class="name">${name}</span>`;
+
+/**
  * @param {string} title
  * @param {Content} body
  * @param {Content} [aside] stands beside the title

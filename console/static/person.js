@@ -1,8 +1,9 @@
 // One person in the view "Privacy": who has read them, their flags, and what staff can do.
 
-/** @import { AuditedCall, Cancellation, Content, Coverage, Flags, Holder, Loaded, Readers } from "./types.js" */
+/** @import { AuditedCall, Cancellation, Content, Coverage, Holder, Loaded, Person, Readers } from "./types.js" */
 import { call, kindOf } from "./api.js";
 import { confirm, typeToConfirm } from "./dialog.js";
+import { forgetReceipt, keepOpenID, keepReceipt, keptReceipt, openID, unsavedIDs } from "./kept.js";
 import { html } from "./markup.js";
 import {
   badge,
@@ -19,9 +20,8 @@ import {
   time,
   whoseJob,
 } from "./parts.js";
-import { holder, holders, load, redraw } from "./state.js";
-
-/** @typedef {{ id: string, flags: Loaded<Flags>, erased: Loaded<boolean>, readers: Loaded<Readers>, receipt?: string, eraseAt?: string, cancelled?: Cancellation }} Person */
+import { confirmFor, eraserOf, isCurrent, isUnconfirmed, keepCurrent, loadPerson } from "./person-state.js";
+import { closure, holder, holders, notify, redraw, state } from "./state.js";
 
 /** @type {Person | undefined} */
 let open;
@@ -31,40 +31,29 @@ let open;
  * @param {string} id
  */
 export async function openPerson(id) {
-  open = id ? { id, flags: {}, erased: {}, readers: {} } : undefined;
-  redraw();
+  const receipt = keptReceipt(id);
+  open = id ? { id, receipt, erased: Boolean(receipt), readers: {} } : undefined;
+  keepOpenID(id);
+  notify(""); // the last notice was about somebody else
   if (!open) return;
   /** @type {HTMLElement | null} */ (document.querySelector("#person"))?.focus();
-  const [person, officer, eraser] = [open, holder("rights"), eraserOf()];
-  if (eraser) await load(person.erased, "erased", { as: eraser.as, id });
-  if (officer) await load(person.flags, "flags", { as: officer.as, id });
-  person.eraseAt = person.flags.value?.erase_at;
-  redraw();
-  await loadReaders(person);
+  await loadPerson(open);
 }
 
-const eraserOf = () => holders("erase").find((h) => h.grant.all_fields) ?? holder("erase") ?? holder("schedule-erase");
-
-/**
- * This call is audited, so the page makes it only when the user has asked or changed something.
- * @param {Person} person
- */
-async function loadReaders({ id, readers }) {
-  const auditor = holder("audit");
-  if (auditor) await load(readers, "readers", { as: auditor.as, id });
+/** Opens the person again after a reload, and keeps the card current. */
+export async function refreshPerson() {
+  if (open) await keepCurrent(open);
+  else if (openID()) await openPerson(openID());
 }
 
 /** @param {string[]} purposes those of the schema, as far as they are known */
 export function person(purposes) {
   if (!open) return "";
   const [p, auditor] = [open, holder("audit")];
-  const erased = p.erased.value;
   return html`<div id="person" tabindex="-1">${card(
     "Person",
-    html`<p class="pseudonym"><code>${p.id}</code> ${erased ? badge("erased", "bad") : flagsOf(p.flags.value)}</p>
-      ${p.eraseAt && !erased ? html`<p class="banner">This person is hidden, and will be erased after ${time(p.eraseAt)}.</p>` : ""}
-      ${p.cancelled && !p.eraseAt && !erased ? lossesOf(p.cancelled) : ""}
-      ${erased ? receiptOf(p) : [problem(p.flags.error ?? (kindOf(p.erased.error) === "not-found" && p.erased.error)), actionsOf(p, [...new Set(purposes)])]}
+    html`<p class="pseudonym"><code>${p.id}</code> ${badgesOf(p)}</p>
+      ${p.erased ? receiptOf(p) : [bannersOf(p), problem(p.error), actionsOf(p, [...new Set(purposes)])]}
       <h3>Who has seen this person?</h3>
       ${auditor ? [readersOf(p.readers), command(["audit", "query", "--subject", p.id], auditor)] : whoseJob("Answering that", "audit")}`,
     button("Close", () => openPerson("")),
@@ -74,15 +63,32 @@ export function person(purposes) {
 /** @param {string} purpose */
 const purposeName = (purpose) => (purpose === "*" ? "all purposes" : purpose);
 
-/** @param {Flags | undefined} flags */
-function flagsOf(flags) {
-  if (!flags) return "";
+/** @param {Person} person */
+const isMissing = ({ error }) => kindOf(error) === "not-found";
+
+/** @param {Person} person */
+function badgesOf(person) {
+  const { erased, flags, held, error } = person;
+  const unknown = badge("state unknown", "warn");
+  if (erased) return badge("erased", "bad");
+  if (!isCurrent(person)) return error || state.snapshot.error ? unknown : badge("checking…");
   const badges = [
-    ...Object.keys(flags.restrictions).map((p) => badge(`restricted for ${purposeName(p)}`, "warn")),
-    ...Object.keys(flags.objections).map((p) => badge(`objects to ${purposeName(p)}`, "warn")),
-    ...(flags.hold ? [badge("legal hold", "warn")] : []),
+    ...Object.keys(flags?.restrictions ?? {}).map((p) => badge(`restricted for ${purposeName(p)}`, "warn")),
+    ...Object.keys(flags?.objections ?? {}).map((p) => badge(`objects to ${purposeName(p)}`, "warn")),
+    ...(held ? [badge("legal hold", "warn")] : []),
   ];
-  return badges.length > 0 ? badges : badge("no restriction or hold");
+  if (isMissing(person)) return [...badges, badge("not found", "warn")];
+  if (error) return [...badges, unknown];
+  if (isUnconfirmed(person)) return [...badges, badge("last change not confirmed", "warn")];
+  return flags && badges.length === 0 ? badge("no restriction or hold") : badges;
+}
+
+/** @param {Person} person */
+function bannersOf({ eraseAt, held, cancelled }) {
+  if (!eraseAt) return cancelled ? lossesOf(cancelled) : "";
+  if (held)
+    return html`<p class="banner">This person is hidden. Their erasure waits until the legal hold is lifted.</p>`;
+  return html`<p class="banner">This person is hidden, and will be erased after ${time(eraseAt)}.</p>`;
 }
 
 /** @param {Cancellation} cancellation */
@@ -97,12 +103,45 @@ function lossesOf({ sources_taken, value_taken }) {
 /** @param {Person} person */
 const foundNobody = ({ receipt }) => Boolean(receipt && JSON.parse(receipt).receipt.unknown);
 
+/**
+ * @param {Person} person
+ * @param {string} receipt
+ */
+function noteErased(person, receipt) {
+  person.erased = true;
+  person.receipt = receipt;
+  keepReceipt(person.id, receipt);
+}
+
+/**
+ * @param {string} id
+ * @param {string} receipt
+ */
+function saveReceipt(id, receipt) {
+  download(`receipt-${id}.json`, receipt);
+  forgetReceipt(id);
+  redraw();
+}
+
+/** Lists the receipts that no card shows and nobody has saved. No search finds their people again. */
+export function unsavedReceipts() {
+  const shown = open?.erased ? open.id : "";
+  const rows = unsavedIDs()
+    .filter((id) => id !== shown)
+    .map((id) => [
+      html`<code>${id}</code>`,
+      button("Save", () => saveReceipt(id, keptReceipt(id) ?? ""), { of: `the receipt of ${id}` }),
+    ]);
+  if (rows.length === 0) return "";
+  return card("Receipts that you have not saved", table("Unsaved receipts", ["Erased person", ">Actions"], rows));
+}
+
 /** @param {Person} person */
 function receiptOf(person) {
   const { id, receipt } = person;
   const eraser = eraserOf();
   const offer = receipt
-    ? button("Save the receipt", () => download(`receipt-${id}.json`, receipt), { style: "primary" })
+    ? button("Save the receipt", () => saveReceipt(id, receipt), { style: "primary" })
     : eraser && button("Get the receipt", () => renewReceipt(eraser, person));
   const text = foundNobody(person) ? NOBODY : "No node serves this person any more. A signed receipt proves that.";
   return html`<p>${text}</p><div class="actions start">${offer}${eraser && button("Receipt about files", () => filesReceipt(eraser, person))}</div>`;
@@ -187,12 +226,15 @@ function readersOf({ value, error }) {
  * @param {string[]} purposes
  */
 function actionsOf(person, purposes) {
-  const [officer, eraser, flags] = [holder("rights"), eraserOf(), person.flags.value];
+  const [officer, eraser, flags] = [holder("rights"), eraserOf(), person.flags];
   const reporter = holders("rights").find((h) => h.grant.actions.includes("read"));
-  if (officer && !flags && !person.flags.error) return ""; // or the buttons would move under the pointer
+  const hasAnswer = flags || person.error || isCurrent(person);
+  if (!hasAnswer) return ""; // or the buttons would move under the pointer
+  // A restore drops people, whose erasures must be repeated all the same.
+  const erasable = !isMissing(person) || closure()?.code === "restored";
   /** @type {Content[]} */
   const list = [];
-  if (reporter) list.push(button("Download report", () => report(reporter, person)));
+  if (reporter && (flags || !isMissing(person))) list.push(button("Download report", () => report(reporter, person)));
   if (officer && flags) {
     list.push(button("Record objection", () => object(officer, person, [...purposes, "*"], true)));
     const objected = Object.keys(flags.objections);
@@ -204,8 +246,10 @@ function actionsOf(person, purposes) {
     list.push(button(flags.hold ? "Lift hold" : "Place hold", () => hold(officer, person, !flags.hold)));
   }
   if (officer && person.eraseAt) list.push(button("Cancel erasure", () => cancelErasure(officer, person)));
-  if (eraser && !person.eraseAt) list.push(button("Schedule erasure", () => scheduleErasure(eraser, person)));
-  if (eraser && holder("erase")) list.push(button("Erase", () => erase(eraser, person), { style: "danger" }));
+  if (eraser && erasable && !person.eraseAt)
+    list.push(button("Schedule erasure", () => scheduleErasure(eraser, person)));
+  if (eraser && erasable && holder("erase"))
+    list.push(button("Erase", () => erase(eraser, person), { style: "danger" }));
   return html`<div class="actions start">${list}</div>
     ${officer ? "" : whoseJob("Restricting and holding", "rights")}
     ${reporter ? "" : whoseJob("Making a person's report", "rights", "read")}
@@ -218,8 +262,7 @@ function actionsOf(person, purposes) {
  * @param {object} flags
  */
 async function setFlags(holder, person, flags) {
-  person.flags.value = await call("set-flags", { as: holder.as, id: person.id, flags });
-  loadReaders(person);
+  person.flags = await call("set-flags", { as: holder.as, id: person.id, flags });
 }
 
 /**
@@ -232,7 +275,7 @@ function restrict(holder, person, purposes, place) {
   const effect = place
     ? "The values stay. Readers with that purpose, and those who name none, find the person missing."
     : "Readers with that purpose find the person again.";
-  confirm({
+  confirmFor(person, {
     title: place ? "Restrict this person?" : "Lift the restriction?",
     verb: place ? "Restrict" : "Lift",
     api: true,
@@ -263,7 +306,7 @@ function object(holder, person, purposes, place) {
     : "Readers with that purpose find the person again, unless a restriction or another objection covers it.";
   // No purpose is chosen in advance, because the wrong one can lock a customer out.
   const prompt = place || purposes.length > 1 ? html`<option value="">Choose a purpose</option>` : "";
-  confirm({
+  confirmFor(person, {
     title: place ? "Record this person's objection?" : "Lift the objection?",
     verb: place ? "Record" : "Lift",
     api: true,
@@ -289,7 +332,7 @@ function object(holder, person, purposes, place) {
  * @param {boolean} place
  */
 function hold(holder, person, place) {
-  confirm({
+  confirmFor(person, {
     title: place ? "Place a legal hold?" : "Lift the legal hold?",
     verb: place ? "Place hold" : "Lift hold",
     danger: !place,
@@ -315,7 +358,7 @@ const OTHER_RECORDS = html`<p>This does not cover what your application stores a
  * @param {Person} person
  */
 function erase(holder, person) {
-  confirm({
+  confirmFor(person, {
     title: "Erase this person?",
     verb: "Erase",
     danger: true,
@@ -333,9 +376,7 @@ function erase(holder, person) {
       ...(block ? ["--block-source"] : []),
     ],
     async run({ purpose, block }) {
-      person.receipt = await call("erase", { as: holder.as, id: person.id, purpose, blockSource: Boolean(block) });
-      person.erased.value = true;
-      loadReaders(person);
+      noteErased(person, await call("erase", { as: holder.as, id: person.id, purpose, blockSource: Boolean(block) }));
       if (foundNobody(person)) return NOBODY;
       return "The person is erased. Save the receipt as proof.";
     },
@@ -347,7 +388,7 @@ function erase(holder, person) {
  * @param {Person} person
  */
 function scheduleErasure(holder, person) {
-  confirm({
+  confirmFor(person, {
     title: "Schedule this person's erasure?",
     verb: "Schedule",
     danger: true,
@@ -369,7 +410,6 @@ function scheduleErasure(holder, person) {
       const args = { as: holder.as, id: person.id, purpose, blockSource: Boolean(block) };
       const status = await call("schedule-erase", args);
       person.eraseAt = status.erase_at;
-      loadReaders(person);
       const blocks = status.blocked_sources ? "Their logins are blocked." : "They have no login, so none was blocked.";
       return `The person is hidden on every node.${block ? ` ${blocks}` : ""}`;
     },
@@ -381,7 +421,7 @@ function scheduleErasure(holder, person) {
  * @param {Person} person
  */
 function cancelErasure(holder, person) {
-  confirm({
+  confirmFor(person, {
     title: "Keep this person?",
     verb: "Keep the person",
     api: true,
@@ -391,7 +431,6 @@ function cancelErasure(holder, person) {
     async run() {
       person.cancelled = await call("cancel-erase", { as: holder.as, id: person.id });
       person.eraseAt = undefined;
-      loadReaders(person);
       return "The person is back.";
     },
   });
@@ -412,7 +451,7 @@ function renewReceipt(holder, person) {
     command: ({ purpose }) => ["erase", ...(erases ? [] : ["--status"]), person.id, ...purposeFlag(purpose)],
     async run({ purpose }) {
       const answer = await call(erases ? "erase" : "erasure", { as: holder.as, id: person.id, purpose });
-      person.receipt = erases ? answer : JSON.stringify(answer.receipt);
+      noteErased(person, erases ? answer : JSON.stringify(answer.receipt));
       return "";
     },
   });
@@ -423,7 +462,7 @@ function renewReceipt(holder, person) {
  * @param {Person} person
  */
 function report(holder, person) {
-  confirm({
+  confirmFor(person, {
     title: "Download this person's report?",
     verb: "Download",
     api: true,
@@ -435,7 +474,6 @@ function report(holder, person) {
     command: ({ purpose }) => ["report", person.id, "--html", ...purposeFlag(purpose)],
     async run({ purpose }) {
       download(`report-${person.id}.html`, await call("report", { as: holder.as, id: person.id, purpose }));
-      loadReaders(person);
       return "The report is saved as a file.";
     },
   });

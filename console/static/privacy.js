@@ -1,6 +1,7 @@
 // The view "Privacy": finding a person, whom a principal has read, receipts, and the schema.
 
 /** @import { Field, Found, Inputs, Loaded, Verified, View } from "./types.js" */
+import { openID } from "./kept.js";
 import { html } from "./markup.js";
 import {
   badge,
@@ -18,7 +19,7 @@ import {
   time,
   whoseJob,
 } from "./parts.js";
-import { openPerson, person } from "./person.js";
+import { openPerson, person, refreshPerson, unsavedReceipts } from "./person.js";
 import { seenBy } from "./seen.js";
 import { holder, holders, load, redraw, state } from "./state.js";
 
@@ -33,20 +34,23 @@ let verified = {};
 /** @type {View} */
 export const privacy = {
   title: "Privacy",
-  async refresh() {
-    const reader = holder("schema-read");
-    if (!reader || Date.now() - schemaLoaded < (schema.error ? 10_000 : 600_000)) return; // each call is audited
-    schemaLoaded = Date.now();
-    await load(schema, "schema", { as: reader.as });
-  },
+  refresh: () => Promise.all([refreshPerson(), refreshSchema()]),
   render:
     () => html`<header class="title"><h1 tabindex="-1">Privacy</h1><p>This page shows pseudonyms, and never a personal value.</p></header>
     ${card("Find a person", finder())}
     ${person(liveFields().flatMap((f) => f.purposes ?? []))}
+    ${unsavedReceipts()}
     ${card("Whom has a principal read?", seenBy())}
     ${card("Verify a receipt", verifier())}
     ${card("Schema", holder("schema-read") ? fieldList() : whoseJob("Reviewing the schema", "schema-read"))}`,
 };
+
+async function refreshSchema() {
+  const reader = holder("schema-read");
+  if (!reader || Date.now() - schemaLoaded < (schema.error ? 10_000 : 600_000)) return; // each call is audited
+  schemaLoaded = Date.now();
+  await load(schema, "schema", { as: reader.as });
+}
 
 const liveFields = () => schema.value?.fields.filter((f) => !f.retired) ?? [];
 
@@ -62,15 +66,17 @@ function finder() {
   const fields = liveFields().flatMap((f) =>
     f.type === "email" && (f.search || f.unique) && granted(f) ? f.name : [],
   );
+  // Another card may have opened somebody whom the last search did not find.
+  const belongs = !openID() || found.value?.hits.some((h) => h.id === openID());
   return html`<form class="row" @submit=${submit(find)}>
       <label class="wide">${searcher ? "E-mail address, pseudonym or marker" : "Pseudonym or marker"}<input name="text" required autocomplete="off" spellcheck="false"></label>
       ${searcher ? [choice("Field", "field", fields.length > 0 ? fields : ["email"]), choice("Purpose", "purpose", searcher.grant.purposes)] : ""}
       <button class="primary">${found.busy ? "Searching…" : "Find"}</button>
     </form>
     ${searcher ? "" : whoseJob("Finding a person by e-mail address", "search")}
-    ${problem(found.error)}
-    <div role="status">${hitList()}</div>
-    ${searcher && found.args ? command(found.args, searcher, true) : ""}`;
+    ${belongs ? problem(found.error) : ""}
+    <div role="status">${belongs ? hitList() : ""}</div>
+    ${belongs && searcher && found.args ? command(found.args, searcher, true) : ""}`;
 }
 
 /**

@@ -14,6 +14,8 @@ export const state = {
    * @type {{ at: number, status?: Status, nodes: Node[] } | undefined}
    */
   known: undefined,
+  /** Grows with every failure and recovery, and whenever a token becomes valid or is refused. */
+  period: 0,
   /** @type {Sample[]} */
   samples: [],
   /** @type {Record<string, string>} What each action allows. */
@@ -56,8 +58,22 @@ export async function load(into, name, args) {
   redraw();
 }
 
+/** Returns a text that changes when `state.period` should. */
+function condition() {
+  const { value, error } = state.snapshot;
+  if (error || !value) return "";
+  const problems = new Set(value.report.problems.map((f) => f.code));
+  const valid = value.callers.map((c) => Boolean(c.grant && !c.refused));
+  return JSON.stringify([isReady(), [...problems].toSorted(), valid]);
+}
+
 export async function loadSnapshot() {
+  const earlier = condition();
   await load(state.snapshot, "snapshot");
+  if (condition() !== earlier) {
+    state.period++;
+    redraw();
+  }
   const { status, nodes } = state.snapshot.value ?? {};
   if (state.snapshot.error || !(status || nodes)) return;
   const before = state.known;
@@ -86,6 +102,12 @@ function addSample(before, now, elapsed) {
 
 /** Reports whether a node that the console calls serves requests. */
 export const isReady = () => Boolean(state.snapshot.value?.asked.some((a) => a.ready));
+
+/** Returns the finding that the cluster is sealed or restored, which explains all else. */
+export function closure() {
+  const { value, error } = state.snapshot;
+  return error ? undefined : value?.report.problems.find((f) => f.code === "sealed" || f.code === "restored");
+}
 
 /** Reports whether the figures are from an earlier snapshot than the last, or that is overdue. */
 export function isOld() {

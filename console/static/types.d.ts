@@ -192,6 +192,34 @@ export interface Cancellation {
   sources_taken?: boolean;
 }
 
+export interface ErasureStatus {
+  state: "none" | "scheduled" | "cancelled" | "erased";
+  erase_at?: string;
+  held?: boolean;
+}
+
+/** The person who is open in the view "Privacy". */
+export interface Person {
+  id: string;
+  erased: boolean;
+  flags?: Flags;
+  eraseAt?: string;
+  held?: boolean;
+  /** Why the last question about the state has failed. */
+  error?: unknown;
+  readers: Loaded<Readers>;
+  receipt?: string;
+  cancelled?: Cancellation;
+  /** The `state.period` in which the state was loaded. A change unsets it. */
+  loadedIn?: number;
+  /** The newest question about the state, until it is answered. */
+  asking?: Promise<unknown>;
+  /** When to ask again, and after which pause. */
+  retry?: { at: number; pause: number };
+  /** Until when a change that got no answer can still take effect. */
+  unconfirmedUntil?: number;
+}
+
 export interface Coverage {
   complete: boolean;
   gaps: { node?: string; detail: string }[];
@@ -227,6 +255,7 @@ export interface Seen extends Coverage {
 export interface Verified {
   receipt: { id: string; erased: string; statement: string; fields?: string[]; unknown?: boolean };
   compromised: boolean;
+  earlier: boolean;
 }
 
 /** The last answer to a call, and the error of a later attempt. */

@@ -39,7 +39,7 @@ function start(name, flags = "") {
 
 const READY = /\noperator /;
 const tokenOf = (role) =>
-  ["officer", "clerk", "shop", "stray"].includes(role) ? `${role}.token` : `init/${role}.token`;
+  ["officer", "clerk", "shop", "stray", "support"].includes(role) ? `${role}.token` : `init/${role}.token`;
 const as = (role, line, at = "n1") => place.run(`${line} --addr ${nodes[at].operator} --token-file ${tokenOf(role)}`);
 const succeeds = (promise) => promise.then(() => true).catch((error) => error.stderr);
 const fingerprintOf = (name) => nodes[name].process.printed(/ fingerprint=(sha256:[\w-]+)/);
@@ -219,20 +219,15 @@ test("an officer finds a person, sees who has read them, and erases them", async
   await press(page, "Download report");
   assert.match(await saved(page, "Download"), /Ada Lovelace/);
 
-  const erase = async () => {
-    await press(page, "Erase");
-    await type(page, "Type erase to confirm", "erase");
-    await press(page, "Erase");
-  };
-  await erase();
+  await confirmErasure(page);
   await page.locator("dialog").getByRole("alert").getByText(/hold/).first().waitFor();
   await checkLooks(page, "erase-refused");
   await page.keyboard.press("Escape");
   await press(page, "Lift hold");
   await press(page, "Lift hold");
   await sees(page, "The legal hold is lifted");
-  await erase();
-  await sees(page, "The person is erased");
+  await erase(page);
+  await saved(page, "Save the receipt");
   await page.reload();
   await type(page, "E-mail address, pseudonym or marker", ada.id);
   await press(page, "Find");
@@ -374,6 +369,154 @@ test("the console finds out that an API speaks TLS, and its commands work as the
   assert.match(await place.run(shown.replace("cloakroom ", "")), / hold /);
 });
 
+const create = async (fields) => (await api("shop", "POST", "subjects", { fields })).id;
+/** Opens a console whose only token may not list the nodes. */
+const openAlone = (t, role) =>
+  openConsole(t, browser, place, `--addr ${addresses} --api-addr ${nodes.n1.api} --token-file ${tokenOf(role)}`);
+const stored = (page) => page.evaluate(() => ({ ...sessionStorage }));
+const cardSays = (page, text) => page.locator(".pseudonym").getByText(text).waitFor();
+
+async function find(page, text) {
+  await type(page, /pseudonym or marker/i, text);
+  await press(page, "Find");
+}
+
+async function confirmErasure(page) {
+  await press(page, "Erase");
+  await type(page, "Type erase to confirm", "erase");
+  await press(page, "Erase");
+}
+
+async function erase(page) {
+  await confirmErasure(page);
+  await sees(page, "The person is erased");
+}
+
+/** Ends nodes, and returns a function that starts them again. */
+async function stop(...names) {
+  await Promise.all(names.map((name) => nodes[name].process.end()));
+  return async () => {
+    await Promise.all(names.map((name) => start(name).printed(READY)));
+    await until(() => succeeds(as("operator", "health --wait")));
+  };
+}
+
+test("a notice goes with its person, and an unknown pseudonym offers no erasure", async (t) => {
+  const page = await openAlone(t, "officer");
+  await find(page, await create({ display_name: "Joan" }));
+  await erase(page);
+  await find(page, await create({ display_name: "Edith" }));
+  await cardSays(page, "no restriction or hold");
+  assert.equal(await page.locator(".notice").textContent(), "");
+  await find(page, crypto.randomUUID());
+  await sees(page, "The pseudonym is mistyped");
+  assert.deepEqual(await page.locator("#person .actions button").allTextContents(), []);
+});
+
+test("a held person is not said to be erased on a date", async (t) => {
+  const page = await openAlone(t, "officer");
+  const id = await create({ display_name: "Hedy" });
+  await find(page, id);
+  await press(page, "Schedule erasure");
+  await press(page, "Schedule");
+  await sees(page, "will be erased after");
+  await press(page, "Place hold");
+  await press(page, "Place hold");
+  await sees(page, "Their erasure waits until the legal hold is lifted");
+  assert.doesNotMatch(await page.locator("#person").textContent(), /will be erased/);
+
+  const hash = await request("support", "--action erase --all-fields --purpose support");
+  await as("access-2", `principals approve support ${hash}`);
+  const eraser = await openAlone(t, "support"); // has no `rights`, and must name a purpose
+  await find(eraser, id);
+  await sees(eraser, "Their erasure waits until the legal hold is lifted");
+});
+
+test("the next sign-in gets neither the open person nor a receipt", async (t) => {
+  const page = await openAlone(t, "officer");
+  const id = await create({ display_name: "Emmy" });
+  await find(page, id);
+  await erase(page);
+  const reloaded = page.waitForEvent("load");
+  await page.goto(await page.ui.printed(/open:\s+(\S+)/)); // the same page, with another fragment
+  await reloaded;
+  await sees(page, "Find a person");
+  assert.deepEqual(Object.keys(await stored(page)), ["secret"]);
+  assert.ok(!(await page.content()).includes(id));
+});
+
+test("a receipt outlasts reloads and an outage, and a card says when its state is unknown", async (t) => {
+  const [eraser, officer] = [await openAlone(t, "officer"), await open(t, "officer", "auditor")];
+  const gone = await create({ display_name: "Rosalind", email: "rosalind@example.org" });
+  const held = await create({ display_name: "Lise" });
+  await find(eraser, "rosalind@example.org");
+  await erase(eraser);
+  await eraser.reload();
+  await cardSays(eraser, gone);
+  assert.doesNotMatch(JSON.stringify(await stored(eraser)), /rosalind/i);
+  assert.deepEqual(Object.keys(await stored(eraser)).toSorted(), ["person", `receipt:${gone}`, "secret"]);
+  assert.ok(!eraser.url().includes(gone));
+
+  // The hold is placed, and the nodes die before the page has the answer.
+  await press(officer, "Privacy", "link");
+  await find(officer, held);
+  await cardSays(officer, "no restriction or hold");
+  const stopped = Promise.withResolvers();
+  await officer.route("**/calls/set-flags", async (route) => {
+    await route.fetch();
+    stopped.resolve(await stop("n2", "n3"));
+    await route.abort();
+  });
+  await press(officer, "Place hold");
+  await press(officer, "Place hold");
+  const restart = await stopped.promise;
+  await sees(officer, "Nobody knows yet whether this was done");
+  assert.doesNotMatch(await officer.locator(".pseudonym").textContent(), /no restriction/);
+  await press(officer, "Close");
+  await cardSays(officer, "state unknown");
+  await checkLooks(officer, "state-unknown");
+
+  await eraser.reload();
+  await eraser.getByRole("button", { name: "Save the receipt" }).waitFor();
+  await press(eraser, "Close");
+  await eraser.reload();
+  await sees(eraser, "Receipts that you have not saved");
+  await checkLooks(eraser, "unsaved-receipt");
+  const receipt = await saved(eraser, `Save the receipt of ${gone}`);
+  assert.equal(JSON.parse(receipt).receipt.id, gone);
+  assert.deepEqual(Object.keys(await stored(eraser)), ["secret"]);
+
+  // This card has made no change, so only the recovery can make it load.
+  await find(eraser, held);
+  await cardSays(eraser, "state unknown");
+  await restart();
+  await cardSays(officer, "legal hold");
+  await cardSays(eraser, "legal hold");
+  assert.deepEqual(complaints(officer), []);
+});
+
+test("a name of 61 characters hides no button, and a revocation leaves the focus on no other principal", async (t) => {
+  const name = "m".repeat(61);
+  await request(name, "--role app --budget 500/1h");
+  const page = await open(t, "access-2");
+  await sees(page, `a new principal, ${name}`);
+  await checkLooks(page, "long-request");
+  const { requests } = JSON.parse(await as("access-2", "principals requests --json"));
+  await as("access-2", `principals approve ${name} ${requests[0].hash}`);
+  await rowSays(page, name, "live");
+  await checkLooks(page, "long-name");
+  for (const width of [700, 1280]) {
+    await page.setViewportSize({ width, height: 800 });
+    const box = await page.getByRole("button", { name: `Revoke ${name}` }).boundingBox();
+    assert.ok(box.x + box.width <= width, `the button is outside a window of ${width} pixels`);
+  }
+  await press(page, `Revoke ${name}`);
+  await type(page, `Type ${name} to confirm`, name);
+  await press(page, "Revoke");
+  await rowSays(page, name, "revoked");
+  await until(() => page.evaluate(() => document.activeElement.ariaLabel), "Principals");
+});
+
 test("a token that is revoked while the page is open loses its buttons", async (t) => {
   const [page, manager] = [await open(t, "officer"), await open(t, "access-1")];
   await press(page, "Privacy", "link");
@@ -410,7 +553,6 @@ async function add(page, name) {
   await type(page, "Fingerprint on that machine", ` ${await fingerprintOf(name)} `);
   await insist(page, "Admit");
   await sees(page, `${name} has the keys, and is a member`);
-  await press(page, "Done");
 }
 
 test("an operator joins, drains and removes a node, and replaces the one that the console was asking", async (t) => {
@@ -432,6 +574,18 @@ test("an operator joins, drains and removes a node, and replaces the one that th
   await press(page, "Drain n2");
   await press(page, "Drain");
   await sees(page, "Each shard needs 3 nodes, and without n2 only");
+  await press(page, "Cancel");
+
+  await press(page, "Add a node");
+  await type(page, "Name", "n4");
+  for (const [address, refusal] of [
+    ["n4.example.org:99999", "The port must be between 1 and 65535"],
+    [nodes.n2.cluster, "The member n2 has that address"],
+  ]) {
+    await type(page, "Address at which", address);
+    await press(page, "Create join token");
+    await sees(page, refusal);
+  }
   await press(page, "Cancel");
 
   await add(page, "n4");
@@ -457,6 +611,7 @@ test("an operator joins, drains and removes a node, and replaces the one that th
   await page.locator("dialog").getByRole("button", { name: "Remove" }).dblclick();
   await sees(page, "n4 is removed");
   assert.equal(removals.length, 1);
+  await page.getByRole("heading", { name: "Add n4" }).waitFor({ state: "detached" });
 
   await press(page, "Cluster", "link");
   await sees(page, "asked at n1");
@@ -477,6 +632,7 @@ test("an operator joins, drains and removes a node, and replaces the one that th
   await insist(page, "Remove");
   await sees(page, "n1 is removed");
   await add(page, "n5");
+  await press(page, "Done");
   await as("operator", "health --wait", "n2");
   await press(page, "Old disk is wiped n1");
   await insist(page, "It is wiped");
