@@ -1,7 +1,7 @@
 // One person in the view "Privacy": who has read them, their flags, and what staff can do.
 
 /** @import { AuditedCall, Cancellation, Content, Coverage, Holder, Loaded, Person, Readers } from "./types.js" */
-import { call, kindOf } from "./api.js";
+import { CallError, call, kindOf } from "./api.js";
 import { confirm, typeToConfirm } from "./dialog.js";
 import { forgetReceipt, keepOpenID, keepReceipt, keptReceipt, openID, unsavedIDs } from "./kept.js";
 import { html } from "./markup.js";
@@ -27,12 +27,20 @@ import { closure, holder, holders, notify, redraw, state } from "./state.js";
 let open;
 
 /**
+ * @param {string} id
+ * @returns {Person}
+ */
+function newPerson(id) {
+  const receipt = keptReceipt(id);
+  return { id, receipt, erased: Boolean(receipt), readers: {} };
+}
+
+/**
  * Shows the person with that pseudonym, or nobody for "".
  * @param {string} id
  */
 export async function openPerson(id) {
-  const receipt = keptReceipt(id);
-  open = id ? { id, receipt, erased: Boolean(receipt), readers: {} } : undefined;
+  open = id ? newPerson(id) : undefined;
   keepOpenID(id);
   notify(""); // the last notice was about somebody else
   if (!open) return;
@@ -42,8 +50,10 @@ export async function openPerson(id) {
 
 /** Opens the person again after a reload, and keeps the card current. */
 export async function refreshPerson() {
-  if (open) await keepCurrent(open);
-  else if (openID()) await openPerson(openID());
+  if (open) return keepCurrent(open);
+  if (!openID()) return;
+  open = newPerson(openID());
+  await loadPerson(open);
 }
 
 /** @param {string[]} purposes those of the schema, as far as they are known */
@@ -53,7 +63,7 @@ export function person(purposes) {
   return html`<div id="person" tabindex="-1">${card(
     "Person",
     html`<p class="pseudonym"><code>${p.id}</code> ${badgesOf(p)}</p>
-      ${p.erased ? receiptOf(p) : [bannersOf(p), problem(p.error), actionsOf(p, [...new Set(purposes)])]}
+      ${p.erased ? receiptOf(p) : [bannersOf(p), problemOf(p), actionsOf(p, [...new Set(purposes)])]}
       <h3>Who has seen this person?</h3>
       ${auditor ? [readersOf(p.readers), command(["audit", "query", "--subject", p.id], auditor)] : whoseJob("Answering that", "audit")}`,
     button("Close", () => openPerson("")),
@@ -81,6 +91,13 @@ function badgesOf(person) {
   if (error) return [...badges, unknown];
   if (isUnconfirmed(person)) return [...badges, badge("last change not confirmed", "warn")];
   return flags && badges.length === 0 ? badge("no restriction or hold") : badges;
+}
+
+/** @param {Person} person */
+function problemOf({ error }) {
+  if (!(error instanceof CallError) || error.kind !== "unavailable") return problem(error);
+  // The usual hint says that nothing was done, which the user would take to be about their last change.
+  return problem(new CallError({ text: error.message, hint: "This page keeps asking." }));
 }
 
 /** @param {Person} person */

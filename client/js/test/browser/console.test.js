@@ -474,7 +474,7 @@ test("a receipt outlasts reloads and an outage, and a card says when its state i
   assert.doesNotMatch(await officer.locator(".pseudonym").textContent(), /no restriction/);
   await press(officer, "Close");
   await cardSays(officer, "state unknown");
-  await checkLooks(officer, "state-unknown");
+  await sees(officer, "This page keeps asking");
 
   await eraser.reload();
   await eraser.getByRole("button", { name: "Save the receipt" }).waitFor();
