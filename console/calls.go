@@ -160,7 +160,7 @@ func (s *Server) call(ctx context.Context, name string, r *request) (result any,
 		return err
 	})
 	if c.api && errors.As(err, new(*client.UnreachableError)) {
-		err = cli.WithHint(err, "That is the address of the API. If the nodes run, start the console again with the right one in `--api-addr`.")
+		err = cli.WithHint(err, "That is the address of the API. If the nodes are down, wait for them. If they run, start the console again with the right one in `--api-addr`.")
 	}
 	if err != nil && c.change {
 		err = changeError{err}
