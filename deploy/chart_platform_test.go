@@ -122,7 +122,8 @@ func TestTheChartWorksAsASubchart(t *testing.T) {
 // With --reuse-values, Helm gives the templates the earlier chart's defaults in place of their own, and stores them for the
 // next upgrade. So a release of chart 0.12.0 can still have those of 0.11.0.
 func TestTheChartRendersTheSameWithTheDefaultsOfEarlierReleases(t *testing.T) {
-	want := fmt.Sprint(objects(t, "helm", everyPart))
+	const formerKeep = "--set=config.audit.keep=40" // such an upgrade keeps the size of its audit log
+	want := fmt.Sprint(objects(t, "helm", everyPart, formerKeep))
 	for _, release := range []string{"0.11.0", "0.12.0"} {
 		chart := t.TempDir()
 		copyChart(t, chart)

@@ -23,7 +23,7 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: cloakroom }
       annotations:
-        checksum/config: 78db16e3a01c9bd1dc1801bf3fdc6ab2499ba280c340626e1d4b433725b9c57a
+        checksum/config: a770288a8466b6264d5b86dae4948007c689dde30efb7caf08aedd6d4ac48481
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
