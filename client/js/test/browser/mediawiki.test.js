@@ -132,13 +132,24 @@ test("a colleague is picked by name, and her mail shows no marker", async () => 
   }
 });
 
-test("the wiki's database and logs hold no name, typed or not", () => {
-  for (const name of ["access.log", "debug.log"]) assert.ok(place.read(`wiki/${name}`).includes(grace.marker), name);
-  for (const entry of readdirSync(place.path("wiki"), { withFileTypes: true }).filter((entry) => entry.isFile())) {
-    assert.equal(
-      place.read(`wiki/${entry.name}`).match(/lovelace|hopper|=hop\b|staff\.example/i)?.[0],
-      undefined,
-      entry.name,
-    );
+/** Returns the wiki's files by name, or nothing if SQLite has removed one of its own meanwhile. */
+function readWiki() {
+  const files = readdirSync(place.path("wiki"), { withFileTypes: true }).filter((entry) => entry.isFile());
+  try {
+    return new Map(files.map(({ name }) => [name, place.read(`wiki/${name}`)]));
+  } catch (error) {
+    if (error.code !== "ENOENT") throw error;
+  }
+}
+
+test("the wiki's database and logs hold no name, typed or not", async () => {
+  let files;
+  await until(() => {
+    files = readWiki();
+    return files !== undefined;
+  });
+  for (const name of ["access.log", "debug.log"]) assert.ok(files.get(name).includes(grace.marker), name);
+  for (const [name, text] of files) {
+    assert.equal(text.match(/lovelace|hopper|=hop\b|staff\.example/i)?.[0], undefined, name);
   }
 });
