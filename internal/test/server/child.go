@@ -66,8 +66,18 @@ func (c *Child) Printed(text string) bool { return strings.Contains(c.Log(), tex
 // Signal sends a signal. It fails if the process has ended.
 func (c *Child) Signal(s os.Signal) error { return c.Process.Signal(s) }
 
-// Pause and Resume are SIGSTOP and SIGCONT.
-func (c *Child) Pause() error  { return c.Signal(syscall.SIGSTOP) }
+// Pause sends SIGSTOP. The threads run on until the kernel has scheduled one of them, so it waits for that.
+func (c *Child) Pause() error {
+	if err := c.Signal(syscall.SIGSTOP); err != nil {
+		return err
+	}
+	if !wait.Until(context.Background(), time.Minute, func() bool { return hasStopped(c.PID()) }) {
+		return errors.New("it does not stop")
+	}
+	return nil
+}
+
+// Resume sends SIGCONT.
 func (c *Child) Resume() error { return c.Signal(syscall.SIGCONT) }
 
 // Wait is [exec.Cmd.Wait], but may be called more than once.
