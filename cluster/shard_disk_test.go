@@ -226,6 +226,24 @@ func TestTheAgreedTimeIsCurrentAsSoonAsRestartedNodesServe(t *testing.T) {
 	})
 }
 
+func TestASingleNodeServesBeforeItsFirstTick(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCrashDisks(t)
+		h := newTestCluster(t, 1, 2, c.change)
+		c.settle(h)
+		h.kill("n1")
+		<-time.After(time.Hour) // in the bubble
+		back := time.Now()
+		n := h.start("n1")
+		if ticks := n.local.Ticks(); ticks > 0 {
+			t.Errorf("it has waited for %d ticks", ticks)
+		}
+		if at := time.UnixMilli(n.writer.agreed.Load()); at.Before(back) {
+			t.Errorf("it goes by %v, and it is past %v", at, back)
+		}
+	})
+}
+
 // When one of three nodes has a full disk, the others keep writing. Lagging reports that node until it has caught up.
 func TestLaggingReportsANodeWithAFullDiskUntilItCatchesUp(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -103,16 +103,25 @@ func (w *writer) awaitTime(ctx context.Context, shards []*groups.Shard) {
 		now := w.local.Config.Clock.Now()
 		clocks := w.monitor.Clocks()
 		for _, s := range shards { // the next tick may be up to a second later
-			if m := s.Member(); m != nil && m.Store != nil {
-				if at, voters, _, agreed := w.shardTime(m, now, clocks); agreed && voters > 1 {
-					w.storeAgreedTime(at)
-				}
+			m := s.Member()
+			if m == nil || m.Store == nil {
+				continue
+			}
+			at, voters, _, agreed := w.shardTime(m, now, clocks)
+			if agreed && (voters > 1 || w.acceptsOnlyClock(s, m, at, now)) {
+				w.storeAgreedTime(at)
 			}
 		}
 		if w.agreed.Load() != 0 || wait.For(ctx, pause) != nil {
 			return
 		}
 	}
+}
+
+// acceptsOnlyClock reports whether m, the only voter of s, leads it and may advance its time to at.
+func (w *writer) acceptsOnlyClock(s *groups.Shard, m *groups.Member, at, now time.Time) bool {
+	lead, _ := s.Lead()
+	return lead == m && w.batchers[s.ShardID].pace.allows(at, now)
 }
 
 // refreshIdleTime brings a shard's time up to date before a write, whose result depends on what has expired.
