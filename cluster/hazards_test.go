@@ -24,6 +24,9 @@ type hazards struct {
 	readBeforeOwnTerm bool               // a replica acts as the leader as soon as it is elected
 	beforeStore       func(group string) // called before each write to a log, to simulate a slow disk
 
+	commitBeforeSync         bool // a leader counts its own copy of an entry before the sync has ended
+	earlyAnswerForAnyEntries bool // the answer to an early request counts for raft's next request, whatever its entries
+
 	oneMoreWaits bool // a surplus replica gets no vote, so that a scenario has a learner
 	membersStay  bool // nobody is removed from a group
 	leadsStay    bool // no lead is moved for balance
@@ -95,6 +98,12 @@ func (h hazards) rewire(c *Cluster) {
 			if h.beforeStore != nil {
 				steps.BeforeStore = func() { h.beforeStore(conf.Group) }
 			}
+			if h.earlyAnswerForAnyEntries {
+				steps.SameEntries = func(_, _ replica.EntryRange) bool { return true }
+			}
+		}
+		if h.commitBeforeSync {
+			conf.Store = hastyStore{conf.Store, make(chan struct{}, 1)}
 		}
 		return replica.New(conf)
 	}

@@ -137,6 +137,7 @@ func simDiskFaultKinds() []simFaultKind {
 		{3, drawOneWay}, {3, drawIsolation}, {2, drawSlow}, {2, drawBreak}, {4, drawFaultAtAck}, {6, drawCrash}, {2, drawPause},
 		{2, drawFailure}, {2, drawSlowApply}, {4, drawBlackout}, {3, drawFullDisk},
 		{3, drawSlowDisk}, {3, drawSlowDisks}, {2, drawStutter}, {2, drawDiskPause}, {3, drawStoragePause},
+		{3, drawPowerCutDuringSync}, {1, drawAnswerForFewerEntries},
 	}
 }
 

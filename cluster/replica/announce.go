@@ -16,7 +16,7 @@ func (r *Replica) Announce() {
 	}
 }
 
-// notices is the state that a leader's transport needs to announce commits.
+// notices is the state that a leader's transport needs to announce commits, and to send entries early.
 //
 // A notice is the request that raft itself sends after a commit timeout. It has no entries, the log
 // position that the follower has acknowledged in this term, and a commit index. That index is never
@@ -36,6 +36,7 @@ type follower struct {
 	at     raft.ServerAddress
 	notice raft.AppendEntriesRequest // the notice with the highest commit index sent to this follower
 	busy   bool                      // a notice is in flight
+	early  *earlyRequest             // the latest, until raft takes its answer
 }
 
 // advanceTerm resets the state if term is new. It reports whether term is the newest one seen.
@@ -97,7 +98,7 @@ func (t *transport) notify(id raft.ServerID, f *follower) {
 	f.notice.LeaderCommitIndex, f.busy = n.commit, true
 	at, notice := f.at, f.notice
 	n.sending.Go(func() { // ends with the answer or the connection; close waits for it
-		t.AppendEntries(id, at, &notice, new(raft.AppendEntriesResponse)) // if this fails, raft's own request follows
+		t.send(id, at, &notice, new(raft.AppendEntriesResponse)) // if this fails, raft's own request follows
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		f.busy = false

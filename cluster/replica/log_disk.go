@@ -117,6 +117,7 @@ func (l *diskLog) StoreLogs(logs []*raft.Log) error {
 	defer l.storingSince.Store(nil)
 	write := l.write
 	if l.owner.mayAbandon(logs) {
+		l.owner.sendEarly(logs)
 		write = l.writeWithTimeout
 	}
 	if err := write(logs); err != nil {

@@ -278,6 +278,7 @@ func (r *Replica) start() (err error) {
 	r.trans.beforeVote = r.extendElectionTimeout
 	r.trans.afterPreVote = r.allowForDisks
 	r.trans.now = r.cfg.Now
+	r.trans.steps = &r.steps
 	if log, onDisk := r.log.(*diskLog); onDisk {
 		r.fsm.read = log.readForMachine
 		r.trans.read = log.readForFollower

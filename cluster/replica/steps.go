@@ -8,6 +8,9 @@ type Steps struct {
 	AwaitOwnEntry func() error // runs before a new leader acts as one
 	BeforeStore   func()       // if not nil, runs in raft's main loop before entries are stored
 
+	// SameEntries reports whether the answer to an early request may be used for a request of raft.
+	SameEntries func(sent, asked EntryRange) bool
+
 	blockPeer func(raft.ServerAddress) // blocks the target of a failed transfer
 	parkStuck func(error)              // parks a leader whose transfer never ends
 	parkOnGap func(error)              // parks a follower whose log lacks entries that raft believes it has
@@ -15,7 +18,14 @@ type Steps struct {
 }
 
 func (r *Replica) newSteps() Steps {
-	steps := Steps{AwaitOwnEntry: r.barrier, blockPeer: r.streams.blockPeer, parkStuck: r.park, parkOnGap: r.park, transport: r.trans}
+	steps := Steps{
+		AwaitOwnEntry: r.barrier,
+		SameEntries:   func(sent, asked EntryRange) bool { return sent == asked },
+		blockPeer:     r.streams.blockPeer,
+		parkStuck:     r.park,
+		parkOnGap:     r.park,
+		transport:     r.trans,
+	}
 	if r.cfg.Intercept != nil {
 		r.cfg.Intercept(&steps)
 	}

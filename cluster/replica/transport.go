@@ -42,6 +42,7 @@ type transport struct {
 	beforeVote   func()                  // if not nil, called before a vote is requested
 	now          func() time.Time        // see Config.Now
 	read         func([]*raft.Log) error // adds the data to entries of a log on disk; nil without one
+	steps        *Steps
 	notices      notices
 
 	mu              sync.Mutex
@@ -78,21 +79,32 @@ func (t *transport) Consumer() <-chan raft.RPC { return t.requests }
 // Handling them concurrently breaks log matching (raft issue 695).
 func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntries retries if a pooled connection turns out to be dead. raft itself would wait for a
-// commit timeout, or a whole election timeout after a lost vote. All of raft's requests are idempotent.
-//
-// Heartbeats and entries share one connection, since the peer's main loop handles them in sequence
-// anyway. But a slow link or disk must not delay heartbeats, so each waits at most connWait.
+// AppendEntries implements raft.Transport. If the entries were sent early, it returns the answer to that request.
 func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(req) {
 		t.awaitHeartbeat(addr)
+	}
+	if early := t.takeEarly(id, req); early != nil {
+		<-early.done
+		*resp = early.resp
+		return early.err
 	}
 	if t.read != nil {
 		if err := t.read(req.Entries); err != nil {
 			return err
 		}
 	}
+	return t.send(id, addr, req, resp)
+}
+
+// send sends entries or a heartbeat. It retries if a pooled connection turns out to be dead. raft itself would wait
+// for a commit timeout, or a whole election timeout after a lost vote. All of raft's requests are idempotent.
+//
+// Heartbeats and entries share one connection, since the peer's main loop handles them in sequence
+// anyway. But a slow link or disk must not delay heartbeats, so each waits at most connWait.
+func (t *transport) send(id raft.ServerID, addr raft.ServerAddress,
+	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	connLock := t.connLock(addr)
 	select {
 	case connLock <- struct{}{}:
