@@ -124,7 +124,40 @@ func (r *run) columns(ctx context.Context) error {
 		return err
 	}
 	r.stopServers()
+	if err := r.threeOnCloudDisks(ctx, people); err != nil {
+		return err
+	}
+	r.stopServers()
 	return r.signUps(ctx, people)
+}
+
+// cloudSync is how long a sync takes on the usual disks of a cloud.
+const cloudSync = 2 * time.Millisecond
+
+// threeOnCloudDisks adds the row of three nodes whose syncs are delayed. It runs alone, because a cluster cannot be paused.
+func (r *run) threeOnCloudDisks(ctx context.Context, people int) error {
+	name := fmt.Sprintf("%s, three nodes with disks of %d ms", ours, cloudSync.Milliseconds())
+	t, err := r.startFilled(ctx, name, options{nodes: defaultNodes, slowDisks: true}, people)
+	if err != nil {
+		return err
+	}
+	w, err := nodeWay(ctx, name, t.node)
+	if err != nil {
+		return err
+	}
+	if err := r.awaitIdle(ctx); err != nil {
+		return err
+	}
+	for _, n := range t.node.cluster.nodes {
+		n.disk.SetDelay(cloudSync)
+	}
+	others := r.part.Ways
+	r.part.Ways = nil
+	if err := r.compareWays([]*way{w}, r.rosters(people)); err != nil {
+		return err
+	}
+	r.part.Ways = slices.Insert(others, 2, r.part.Ways...)
+	return nil
 }
 
 func peerWay(ctx context.Context, name string, peer valkey.Client) *way {
