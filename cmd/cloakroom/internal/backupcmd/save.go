@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"io/fs"
 	"strings"
@@ -143,6 +144,7 @@ type saver struct {
 	keep   int
 	child  bool
 	begun  backup.Header      // of the latest attempt
+	sum    maphash.Hash       // of the latest attempt's bytes; its seed is random, so nobody can make another file with that sum
 	job    client.BackupStore // the report of a job that saves to the same folder with --max-age, or zero
 
 	incrementalAudit bool
@@ -285,9 +287,9 @@ func (s *saver) readBack(ctx context.Context, at backupstore.Location, written *
 	if s.nodeIsBusy {
 		source = slowed(source)
 	}
-	a, err := readBackup(s.env, source)
+	err := s.compare(source, written)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), err == nil && a.Hash != written.Hash:
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, errDisplaced):
 		err = errDisplaced
 	case err == nil:
 		return nil
@@ -299,6 +301,51 @@ func (s *saver) readBack(ctx context.Context, at backupstore.Location, written *
 	}
 	return cli.WithHint(fmt.Errorf("read back: %w", err), untouched+" Check the storage.")
 }
+
+// compare returns nil if a stored backup has the bytes that save has checked, and otherwise what is wrong with it.
+func (s *saver) compare(source node.BackupSource, written *backup.Archive) error {
+	sum, err := s.sumOf(source, written.Size)
+	if err != nil || sum == s.sum.Sum64() {
+		return err
+	}
+	a, err := readBackup(s.env, source)
+	if err != nil {
+		return err
+	}
+	if a.Hash != written.Hash {
+		return errDisplaced
+	}
+	return fmt.Errorf("%s: %w", source.Name, backup.ErrDamaged) // two reads gave different bytes
+}
+
+// sumOf hashes a stored backup with the seed of s.sum. That is several times as fast as SHA-256. size is for the progress bar.
+func (s *saver) sumOf(source node.BackupSource, size int64) (uint64, error) {
+	file, err := source.Open()
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+	progress := progressbar.New(s.env.Err, "MiB read")
+	defer progress(0, 0)
+	var sum maphash.Hash
+	sum.SetSeed(s.sum.Seed())
+	buf := make([]byte, bufferBytes)
+	for done := int64(0); ; {
+		n, err := file.Read(buf)
+		if err != nil && err != io.EOF {
+			return 0, fmt.Errorf("%s: %w", source.Name, err)
+		}
+		sum.Write(buf[:n])
+		if err == io.EOF {
+			return sum.Sum64(), nil
+		}
+		done += int64(n)
+		progress(int(done>>20), int(size>>20))
+	}
+}
+
+// bufferBytes is the size of the writes and reads of a backup's file.
+const bufferBytes = 256 << 10
 
 // slowed returns a source whose reader takes a third of a core, because the command may run on the machine of the node.
 func slowed(source node.BackupSource) node.BackupSource {
@@ -342,8 +389,12 @@ func (s *saver) save(
 	progress := progressbar.New(s.env.Err, "parts saved")
 	defer progress(0, 0)
 	err = at.Create(ctx, func(w io.Writer) (err error) {
-		a, err = backup.Read(io.TeeReader(in, w), progress)
-		return err
+		s.sum.Reset()
+		out := bufio.NewWriterSize(io.MultiWriter(w, &s.sum), bufferBytes)
+		if a, err = backup.Read(io.TeeReader(in, out), progress); err != nil {
+			return err
+		}
+		return out.Flush()
 	})
 	if err != nil {
 		return at, a, cli.WithHint(fmt.Errorf("save backup: %w", err), untouched)

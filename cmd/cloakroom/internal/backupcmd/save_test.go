@@ -2,6 +2,7 @@ package backupcmd
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -11,7 +12,9 @@ import (
 	"time"
 
 	"cloakroom/cmd/cloakroom/internal/backupstore"
+	"cloakroom/internal/backup"
 	"cloakroom/internal/ui/cli"
+	"cloakroom/node"
 )
 
 func TestANewBackupIsDeletedIfItIsDamagedButNotIfItIsUnreadable(t *testing.T) {
@@ -41,8 +44,56 @@ func TestANewBackupIsDeletedIfItIsDamagedButNotIfItIsUnreadable(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := saver{env: &cli.Env{Err: io.Discard}}
-		if err := s.readBack(t.Context(), at, nil); err == nil || deleted.Load() != damaged {
+		if err := s.readBack(t.Context(), at, new(backup.Archive)); err == nil || deleted.Load() != damaged {
 			t.Errorf("damaged: %v; got %v, deleted: %v", damaged, err, deleted.Load())
 		}
 	}
+}
+
+func TestReadingBackFindsEveryDifference(t *testing.T) {
+	golden, err := os.ReadFile("../../../../internal/backup/testdata/backup-1.golden")
+	if err != nil {
+		t.Fatal(err)
+	}
+	written, err := backup.Read(bytes.NewReader(golden), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	flipped := bytes.Clone(golden)
+	flipped[len(flipped)/2] ^= 1
+	longer := append(bytes.Clone(golden), 0)
+	shorter := golden[:len(golden)-1]
+	for name, c := range map[string]struct {
+		reads [][]byte // what the storage returns each time
+		want  error
+	}{
+		"intact, and read once": {[][]byte{golden}, nil},
+		"a flipped bit":         {[][]byte{flipped, flipped}, backup.ErrDamaged},
+		"a byte more":           {[][]byte{longer, longer}, backup.ErrDamaged},
+		"a byte less":           {[][]byte{shorter, shorter}, backup.ErrTruncated},
+		"wrong only once":       {[][]byte{flipped, golden}, backup.ErrDamaged},
+	} {
+		s := saver{env: &cli.Env{Err: io.Discard}}
+		s.sum.Write(golden)
+		if got := s.compare(sourceOf(c.reads...), written); !errors.Is(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+	s := saver{env: &cli.Env{Err: io.Discard}}
+	s.sum.WriteString("another backup")
+	if got := s.compare(sourceOf(golden, golden), new(backup.Archive)); !errors.Is(got, errDisplaced) {
+		t.Errorf("another backup: got %v, want %v", got, errDisplaced)
+	}
+}
+
+// sourceOf returns a source that has the next of the contents each time it is opened.
+func sourceOf(contents ...[]byte) node.BackupSource {
+	return node.BackupSource{Name: "a.tar", Open: func() (io.ReadCloser, error) {
+		if len(contents) == 0 {
+			return nil, errors.New("opened too often")
+		}
+		next := contents[0]
+		contents = contents[1:]
+		return io.NopCloser(bytes.NewReader(next)), nil
+	}}
 }
