@@ -7,10 +7,14 @@ import (
 	"io"
 
 	"cloakroom/internal/checksum"
+	"cloakroom/internal/prefetch"
 )
 
 // copyAtOnce is how many records are copied each time the read lock is taken.
 const copyAtOnce = 512
+
+// copyAhead is how many records the copy prefetches ahead, because cells lie in random order.
+const copyAhead = 12
 
 // WriteTo writes the view as a state stream, with the records in token order. It takes the machine's
 // read lock for one segment's tokens or a few hundred records at a time, and never while writing to w.
@@ -84,6 +88,9 @@ func (v *View) appendRecords(dst []byte, entries []entry) []byte {
 	v.machine.mu.RLock()
 	defer v.machine.mu.RUnlock()
 	for i := range entries {
+		if i+copyAhead < len(entries) {
+			prefetch.Bytes(v.machine.slab.Bytes(entries[i+copyAhead].ref))
+		}
 		e := &entries[i]
 		first, rest := v.machine.heads.record(v.machine.slab.Bytes(e.ref), e.flags)
 		dst = appendRecordHead(dst, &e.token, len(first)+len(rest), e.flags)

@@ -54,12 +54,18 @@ func addFile(t *tar.Writer, name string, data []byte) error {
 	return err
 }
 
+// copyBytes is the size of the writes of a snapshot. Each costs HTTP one more TLS record, and a node yields to reads only between them.
+const copyBytes = 128 << 10
+
 // AddSnapshot copies the encrypted snapshot of a group, which has size bytes.
 func (w *Writer) AddSnapshot(g directory.GroupID, size int64, from io.Reader) error {
 	if err := beginFile(w.tar, PartName(g), size); err != nil {
 		return err
 	}
-	_, err := io.CopyN(w.tar, from, size)
+	n, err := io.CopyBuffer(w.tar, io.LimitReader(from, size), make([]byte, min(size+1, copyBytes)))
+	if err == nil && n < size {
+		return io.ErrUnexpectedEOF
+	}
 	return err
 }
 

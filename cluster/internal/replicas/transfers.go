@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"sync"
 
 	"cloakroom"
@@ -55,13 +56,13 @@ func (m *Transfers) Serve(ctx context.Context, body []byte) ([]byte, error) {
 	if err := req.Decode(body); err != nil {
 		return nil, err
 	}
-	reply, err := m.piece(ctx, &req)
+	reply, err := m.piece(ctx, &req, nil)
 	reply.Code = wire.CodeOf(err)
 	return reply.Append(nil), nil
 }
 
-// piece reads the requested piece. Any other offset than the next one ends the transfer.
-func (m *Transfers) piece(ctx context.Context, req *wire.BackupRequest) (reply wire.BackupReply, err error) {
+// piece reads the requested piece. Any other offset than the next one ends the transfer. The piece is in buf, if it fits.
+func (m *Transfers) piece(ctx context.Context, req *wire.BackupRequest, buf []byte) (reply wire.BackupReply, err error) {
 	t := m.take(req.Transfer)
 	if t != nil && t.offset != req.Offset {
 		t.close()
@@ -75,7 +76,8 @@ func (m *Transfers) piece(ctx context.Context, req *wire.BackupRequest) (reply w
 			return reply, err
 		}
 	}
-	data := make([]byte, min(t.size-t.offset, wire.MaxBackupPiece))
+	size := int(min(t.size-t.offset, wire.MaxBackupPiece))
+	data := slices.Grow(buf[:0], size)[:size]
 	_, err = io.ReadFull(t.stream, data)
 	t.offset += int64(len(data))
 	if err == nil && t.offset < t.size {
@@ -181,6 +183,7 @@ type Snapshot struct {
 	node    string // the node that sends it
 	req     wire.BackupRequest
 	reply   wire.BackupReply // Data is the unread rest of the last piece
+	buf     []byte           // reused for the pieces of a local replica
 }
 
 // Open takes a snapshot of a group with every write that was acknowledged before. When it returns, this node's view is at least
@@ -233,7 +236,8 @@ func (f firstPiece) RunRemote(ctx context.Context, node string) (hint string, er
 // fetch gets the next piece.
 func (s *Snapshot) fetch(ctx context.Context) (err error) {
 	if s.node == s.manager.local.Name {
-		s.reply, err = s.manager.piece(ctx, &s.req)
+		s.reply, err = s.manager.piece(ctx, &s.req, s.buf)
+		s.buf = s.reply.Data
 	} else if err = s.manager.net.Invoke(ctx, s.node, wire.Backup, s.req.Append(nil), &s.reply); err == nil {
 		err = s.reply.Code.Err()
 	}
