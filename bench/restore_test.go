@@ -13,7 +13,7 @@ func TestBackupAndRestoreMakeTheExpectedNumberOfPassesOverTheData(t *testing.T) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	for step, want := range map[int]float64{0: 3, 2: 6} { // a restart and a join of so few people read logs, and no snapshot
+	for step, want := range map[int]float64{0: 3, 2: 5} { // a restart and a join of so few people read logs, and no snapshot
 		if got := report[0].Passes[step]; got < want-0.5 || got > want+0.5 {
 			t.Errorf("%s: %.1f passes, want %.0f", operations[step], got, want)
 		}

@@ -25,7 +25,7 @@ type Open struct {
 	// signature of message in context.
 	Verify func(key [keyIDBytes]byte, context string, message, sig []byte) bool
 	// SkipSignature saves a pass of SHA-256. The caller must then check another signature of the cluster over the same
-	// bytes.
+	// bytes, or have written them itself.
 	SkipSignature bool
 }
 

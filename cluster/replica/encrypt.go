@@ -15,8 +15,8 @@ type SnapshotInfo struct {
 	View        View   // the state being encrypted; nil when decrypting
 	Payload     int64  // bytes that View writes; 0 when decrypting
 	CheckOnly   bool   // the snapshot is decrypted only to check its file, and no state is loaded from it
-	// Signed says that the encrypted stream returns io.EOF only after it has checked another signature of the cluster.
-	// The snapshot's own signature then needs no check.
+	// Signed says that the snapshot's own signature needs no check. Either the encrypted stream returns io.EOF only after it has
+	// checked another signature of the cluster, or this process has just signed the snapshot, and loads no state from it.
 	Signed bool
 }
 

@@ -37,6 +37,7 @@ func (c *Config) writeSnapshot(store Store, view View, at raft.SnapshotMeta) err
 	if err != nil {
 		return err
 	}
+	markOwn(file)
 	encrypted := &encryptedView{view: view, encrypt: c.SealSnapshot,
 		info: SnapshotInfo{Group: c.Group, Generation: c.Generation, Index: at.Index, Term: at.Term, View: view}}
 	if _, err = encrypted.size(c.SnapshotSize); err == nil { // size sets info.Payload

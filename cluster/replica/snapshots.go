@@ -204,11 +204,19 @@ func (l liveSnapshot) Persist(to raft.SnapshotSink) error {
 	if l.view == nil {
 		return nil
 	}
+	markOwn(k.file)
 	encrypted := &encryptedView{view: l.view, encrypt: k.store.cfg.SealSnapshot, info: k.store.info(&k.meta, l.view)}
 	if _, err := encrypted.size(k.store.cfg.SnapshotSize); err != nil { // size sets info.Payload
 		return err
 	}
 	return encrypted.writeTo(k)
+}
+
+// markOwn tells a store's file that its content is not received, so that the store need not check the signature.
+func markOwn(file raft.SnapshotSink) {
+	if f, ok := file.(interface{ MarkOwn() }); ok {
+		f.MarkOwn()
+	}
 }
 
 // Release implements raft.FSMSnapshot.

@@ -135,7 +135,7 @@ func (k *Snapshots) read(name string) (*snapshotFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	file, err := k.verify(name, checksum.New(), func(sum, end []byte, sign Signer) bool {
+	file, err := k.verify(name, k.store.cfg.CheckSnapshot, checksum.New(), func(sum, end []byte, sign Signer) bool {
 		want := sign.apply([sha256.Size]byte(sum))
 		return bytes.Equal(end, want[:])
 	})
@@ -149,9 +149,11 @@ func (k *Snapshots) read(name string) (*snapshotFile, error) {
 	return file, nil
 }
 
-// verify reads a whole snapshot file. It checks the identity, and passes the content to Config.CheckSnapshot.
+// verify reads a whole snapshot file. It checks the identity, and passes the content to check, unless that is nil.
 // It writes everything but the file's last 32 bytes to sum, and calls valid with the result and those bytes.
-func (k *Snapshots) verify(name string, sum hash.Hash, valid func(sum, end []byte, sign Signer) bool) (*snapshotFile, error) {
+func (k *Snapshots) verify(
+	name string, check func(io.Reader, Snapshot) error, sum hash.Hash, valid func(sum, end []byte, sign Signer) bool,
+) (*snapshotFile, error) {
 	f, err := k.store.cfg.FS.Open(name)
 	if err != nil {
 		return nil, err
@@ -177,8 +179,8 @@ func (k *Snapshots) verify(name string, sum hash.Hash, valid func(sum, end []byt
 		return err
 	}}
 	var refused error
-	if k.store.cfg.CheckSnapshot != nil {
-		refused = k.store.cfg.CheckSnapshot(content, Snapshot{meta.Index, meta.Term})
+	if check != nil {
+		refused = check(content, Snapshot{meta.Index, meta.Term})
 	}
 	if _, err := io.Copy(io.Discard, content); err != nil {
 		return nil, err
@@ -333,7 +335,8 @@ type snapshotWriter struct {
 	sign  Signer
 	name  string
 	meta  raft.SnapshotMeta
-	dirty int // bytes since the last fsync
+	dirty int  // bytes since the last fsync
+	own   bool // see MarkOwn
 }
 
 // snapshotSyncBytes limits the data of a snapshot that other fsyncs on the same disk may have to wait for.
@@ -341,6 +344,9 @@ const snapshotSyncBytes = 4 << 20
 
 // ID implements raft.SnapshotSink.
 func (w *snapshotWriter) ID() string { return w.meta.ID }
+
+// MarkOwn says that this process encrypts and signs the content itself. See [Config.CheckOwnSnapshot].
+func (w *snapshotWriter) MarkOwn() { w.own = true }
 
 func (w *snapshotWriter) Write(p []byte) (int, error) {
 	n, err := w.f.Write(p)
@@ -418,11 +424,15 @@ func (w *snapshotWriter) finish() (*snapshotFile, error) {
 	if err := w.f.Sync(); err != nil {
 		return nil, s.failed("write snapshot", err)
 	}
-	// Config.CheckSnapshot checks the content's signature in this read, so a second SHA-256 would prove nothing new.
-	file, err := w.store.verify(w.name+disk.TempSuffix, crc32.NewIEEE(), func(crc, stored []byte, _ Signer) bool {
+	check := s.cfg.CheckSnapshot
+	if w.own && s.cfg.CheckOwnSnapshot != nil {
+		check = s.cfg.CheckOwnSnapshot
+	}
+	// This read looks for faults of the disk, so a CRC will do. Whoever changes the file on purpose breaks its signed checksum.
+	file, err := w.store.verify(w.name+disk.TempSuffix, check, crc32.NewIEEE(), func(crc, stored []byte, _ Signer) bool {
 		return bytes.Equal(crc, w.crc.Sum(nil)) && bytes.Equal(stored, end[:])
 	})
-	if err == nil && !bytes.Equal(encodeMeta(&file.meta, s.self, w.sign), encodeMeta(&w.meta, s.self, w.sign)) { // that signature does not cover these
+	if err == nil && !bytes.Equal(encodeMeta(&file.meta, s.self, w.sign), encodeMeta(&w.meta, s.self, w.sign)) {
 		err = fmt.Errorf("%w: meta data", ErrDamaged)
 	}
 	if err != nil {

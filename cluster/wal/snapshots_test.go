@@ -89,6 +89,24 @@ func TestASnapshotCorruptedOnWriteDoesNotReplaceThePreviousOne(t *testing.T) {
 	}
 }
 
+func TestOnlyAnOwnSnapshotIsSparedTheCheckOfItsSignature(t *testing.T) {
+	s := made(t, newFS(t))
+	defer s.Close()
+	errForged, errUndecryptable := errors.New("forged"), errors.New("undecryptable")
+	s.cfg.CheckSnapshot = func(io.Reader, Snapshot) error { return errForged }
+	s.cfg.CheckOwnSnapshot = func(io.Reader, Snapshot) error { return errUndecryptable }
+	for own, want := range map[bool]error{false: errForged, true: errUndecryptable} {
+		w, err := s.Snapshots().Create(1, 20, 1, rigConfiguration(), 1, nil)
+		must(t, err)
+		if own {
+			w.(*snapshotWriter).MarkOwn()
+		}
+		if got := w.Close(); !errors.Is(got, want) {
+			t.Errorf("own: %v; got %v, want %v", own, got, want)
+		}
+	}
+}
+
 type syncedFile struct {
 	disk.File
 	onSync func()

@@ -79,6 +79,9 @@ type Config struct {
 	// It is called by Open, and for each new snapshot before the older one is removed. If it is nil, only
 	// checksums are checked. r returns io.EOF only if the file's checksum is right.
 	CheckSnapshot func(r io.Reader, of Snapshot) error
+	// CheckOwnSnapshot, if set, replaces CheckSnapshot for a new snapshot that this process has encrypted and signed itself.
+	// It need not check the signature, because the file is compared with what was written.
+	CheckOwnSnapshot func(r io.Reader, of Snapshot) error
 
 	// Sign signs and verifies checksums. Without it, a signed folder cannot be opened. Signed makes Create
 	// make a signed folder, and makes Open treat an unsigned one as damaged. See [Store.Sign].

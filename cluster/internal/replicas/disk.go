@@ -47,6 +47,9 @@ func (rs *Manager) openStore(g *groups.Group, self replica.Identity, machine loc
 		loaded, err = opening.loadSigned(from, info, machine)
 		return err
 	}
+	if conf.Signed {
+		conf.CheckOwnSnapshot = opening.ownSnapshot
+	}
 	store, err = openOrCreate(conf)
 	inOpen = false
 	return store, loaded, err
@@ -161,6 +164,16 @@ func (l *shardLogChecker) snapshot(from io.Reader, at wal.Snapshot) error {
 		}
 	}
 	_, err = io.Copy(io.Discard, from)
+	return err
+}
+
+// ownSnapshot decrypts a snapshot that this node has just written, to its end.
+func (l *shardLogChecker) ownSnapshot(from io.Reader, at wal.Snapshot) error {
+	plain, err := l.decrypt(from, at, replica.SnapshotInfo{CheckOnly: true, Signed: true})
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.Discard, plain)
 	return err
 }
 
