@@ -18,8 +18,8 @@ type body struct {
 func newBody(call *call, inUse *sync.WaitGroup) io.ReadCloser {
 	if call.path == "/v1/resolve" || call.path == "/v1/search" {
 		// net/http sends header and body in one write only for the reader types that it knows.
-		// Those do not report when they are closed, so the reader gets a copy of the body.
-		return io.NopCloser(bytes.NewReader(bytes.Clone(call.body)))
+		// Those do not report when they are closed, but nothing changes the body of these calls afterwards.
+		return io.NopCloser(bytes.NewReader(call.body))
 	}
 	inUse.Add(1)
 	return &body{left: call.body, inUse: inUse}

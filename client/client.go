@@ -42,6 +42,7 @@ type Client struct {
 	breaker    breaker
 	background backgroundReads
 	latency    latency
+	buffers    sync.Pool       // of *answerBuffer
 	closing    context.Context // ends the trials whose pages have left
 	endTrials  context.CancelFunc
 
@@ -64,6 +65,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, fmt.Errorf("configure client: %w", err)
 	}
 	c := &Client{cfg: cfg, ownTimeout: ownTimeout, nodes: make([]endpoint, len(bases)), token: token}
+	c.buffers.New = func() any { return new(answerBuffer) }
 	c.closing, c.endTrials = context.WithCancel(context.Background())
 	if !ownTransport {
 		c.transport, _ = cfg.Transport.(*http.Transport)
@@ -138,6 +140,21 @@ type reply struct {
 	status int
 	header http.Header
 	body   []byte
+	buffer *answerBuffer // if not nil, it holds body
+}
+
+// shortAnswer is the size up to which the answer to a resolve counts as that of a page.
+const shortAnswer = 8 << 10
+
+// answerBuffer holds a short answer to a resolve until it is parsed.
+type answerBuffer [shortAnswer]byte
+
+// release lets another call use the memory of the answer's body. It wipes the body, because the memory may be kept for long.
+func (c *Client) release(answer *reply) {
+	if answer.buffer != nil {
+		clear(answer.body)
+		c.buffers.Put(answer.buffer)
+	}
 }
 
 // newKey returns a random Idempotency-Key.
@@ -183,14 +200,21 @@ func (c *Client) exchange(ctx context.Context, to *endpoint, call *call) (*reply
 		return nil, c.transportError(ctx, to.base, limit, err)
 	}
 	defer resp.Body.Close()
-	body, err := readReply(resp)
+	answer := &reply{status: resp.StatusCode, header: resp.Header}
+	if call.path == "/v1/resolve" && resp.ContentLength >= 0 && resp.ContentLength <= shortAnswer {
+		answer.buffer = c.buffers.Get().(*answerBuffer)
+		answer.body = answer.buffer[:resp.ContentLength]
+		_, err = io.ReadFull(resp.Body, answer.body)
+	} else {
+		answer.body, err = readReply(resp)
+	}
 	if err != nil {
 		return nil, c.transportError(ctx, to.base, limit, err)
 	}
 	if resp.StatusCode/100 != 2 {
-		return nil, parseProblem(resp.StatusCode, resp.Header, body, time.Now())
+		return nil, parseProblem(resp.StatusCode, resp.Header, answer.body, time.Now())
 	}
-	return &reply{status: resp.StatusCode, header: resp.Header, body: body}, nil
+	return answer, nil
 }
 
 // open sends a request, and repeats it once if the token has changed. That is safe for

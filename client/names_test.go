@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"cloakroom"
 )
 
 func TestNamesAgreesWithResolveText(t *testing.T) {
@@ -52,5 +54,25 @@ func TestNamesAgreesWithResolveText(t *testing.T) {
 		delete(people, ada)
 		c.silent(defaultSilence)
 		check("without a stream", "P a001")
+	})
+}
+
+// The client parses an answer in place, and reuses its memory.
+func TestAnAnswerLeavesNothingInOtherPages(t *testing.T) {
+	ids := []string{"a001f1de-8c3f-4a1e-9d7a-0f6f3c1b2a4d", "a002f1de-8c3f-4a1e-9d7a-0f6f3c1b2a4d"}
+	withCache(t, CacheConfig{}, func(c *cached) {
+		read := func(values string) []string {
+			c.server.resolve = func([]string) string { return `{"subjects":{},"values":[` + values + `],"missing":[],"invalid":[]}` }
+			names, _ := c.client.Names(c.t.Context(), ids, "name", "P", Query{Level: cloakroom.Linearizable})
+			return names
+		}
+		got := slices.Concat(
+			read(`{"name":"Ada"},{"name":"Bo"}`),
+			read(`{"name":[1]},{"name":"Cy"}`),
+			read(`{"name":"Di"},{"name":"Ed"},{}`),
+		)
+		if want := []string{"Ada", "Bo", "[1]", "Cy", "P a001", "P a002"}; !slices.Equal(got, want) {
+			c.t.Errorf("got %q, want %q", got, want)
+		}
 	})
 }

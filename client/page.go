@@ -109,19 +109,18 @@ type parsedIDs struct {
 }
 
 func parseIDs(texts []string) parsedIDs {
-	p := parsedIDs{distinct: make([]cloakroom.Pseudonym, 0, len(texts)), positions: make([]int, len(texts))}
-	seen := make(map[cloakroom.Pseudonym]int, len(texts))
+	p := parsedIDs{positions: make([]int, len(texts))}
+	set := newIDSet(len(texts))
 	for i, text := range texts {
 		id, err := cloakroom.ParsePseudonym([]byte(text))
-		at, ok := seen[id]
 		if err != nil {
-			at, p.invalid = -1, append(p.invalid, InvalidID{i, err.Error()})
-		} else if !ok {
-			at = len(p.distinct)
-			seen[id], p.distinct = at, append(p.distinct, id)
+			p.positions[i] = -1
+			p.invalid = append(p.invalid, InvalidID{i, err.Error()})
+			continue
 		}
-		p.positions[i] = at
+		p.positions[i] = set.add(id)
 	}
+	p.distinct = set.ids
 	return p
 }
 

@@ -68,7 +68,11 @@ func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Quer
 	at := 0 // position in ids; wanted is a subsequence of ids, so the search only moves forward
 	for part := range slices.Chunk(wanted, cloakroom.MaxResolveIDs) {
 		begun := time.Now() // taken before the request, so the cached answer is no older than this
-		switch found, withheld, err := c.resolvePart(ctx, part, q, partialBudget, result); {
+		found := people
+		if len(part) < len(ids) {
+			found = make([]fieldList, len(part))
+		}
+		switch withheld, err := c.resolvePart(ctx, part, found, q, partialBudget, result); {
 		case err == nil:
 			result.Withheld = addWithheld(result.Withheld, withheld)
 			if cache != nil {
@@ -89,19 +93,6 @@ func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Quer
 		return people, unavailable
 	}
 	return people, nil
-}
-
-// distinct returns ids without duplicates, in order of first appearance.
-func distinct(ids []cloakroom.Pseudonym) []cloakroom.Pseudonym {
-	seen := make(map[cloakroom.Pseudonym]struct{}, len(ids))
-	kept := make([]cloakroom.Pseudonym, 0, len(ids))
-	for _, id := range ids {
-		if _, ok := seen[id]; !ok {
-			seen[id] = struct{}{}
-			kept = append(kept, id)
-		}
-	}
-	return kept
 }
 
 // resolveRequest is the body of a resolve.
@@ -129,8 +120,10 @@ func (r *resolveRequest) encode() []byte {
 	return append(append(body, "],"...), rest[len("{"):]...)
 }
 
-// resolvePart requests at most MaxResolveIDs ids, and reads the answer with [Resolved.add].
-func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, partialBudget bool, result *Resolved) (people []fieldList, withheld string, err error) {
+// resolvePart requests at most MaxResolveIDs ids, and reads the answer into people with [Resolved.add]. With an error, people is all nil.
+func (c *Client) resolvePart(
+	ctx context.Context, ids []cloakroom.Pseudonym, people []fieldList, q *Query, partialBudget bool, result *Resolved,
+) (withheld string, err error) {
 	const verb = "resolve"
 	request := &resolveRequest{ids, q.Fields, q.Form, cmp.Or(q.Purpose, c.cfg.Purpose), true, partialBudget}
 	headers := c.readHeaders(q)
@@ -140,10 +133,14 @@ func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *
 		page: len(ids) <= pageIDs, about: ids,
 	})
 	if err != nil {
-		return nil, "", err
+		return "", err
 	}
-	people, err = result.add(verb, answer, ids)
-	return people, answer.withheld(), err
+	defer c.release(answer)
+	if err := result.add(verb, answer, ids, people); err != nil {
+		clear(people)
+		return "", err
+	}
+	return answer.withheld(), nil
 }
 
 func texts(ids []cloakroom.Pseudonym) []string {
@@ -154,12 +151,13 @@ func texts(ids []cloakroom.Pseudonym) []string {
 	return list
 }
 
-// add returns the fields that an answer has for each id asked for, and adds the other ids to the lists of r.
+// add sets people to the fields that an answer has for each id asked for, and adds the other ids to the lists of r.
 // It checks that the answer accounts for every id.
-func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) ([]fieldList, error) {
-	if people := plainValues(answer.body, len(asked)); people != nil {
-		return people, nil
+func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym, people []fieldList) error {
+	if plainValues(answer.body, people) {
+		return nil
 	}
+	clear(people) // the fast path may have set some
 	var wire struct {
 		Subjects    map[cloakroom.Pseudonym]Fields `json:"subjects"`
 		Values      []Fields                       `json:"values"`
@@ -169,9 +167,9 @@ func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) 
 		Invalid     []InvalidID                    `json:"invalid"`
 	}
 	if err := decode(verb, answer.body, &wire); err != nil {
-		return nil, err
+		return err
 	}
-	people, found := make([]fieldList, len(asked)), len(wire.Subjects)
+	found := len(wire.Subjects)
 	for i, id := range asked {
 		if i < len(wire.Values) && wire.Values[i] != nil {
 			people[i] = pack(wire.Values[i])
@@ -182,25 +180,25 @@ func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) 
 	}
 	for _, invalid := range wire.Invalid {
 		if invalid.Position < 0 || invalid.Position >= len(asked) {
-			return nil, fmt.Errorf("%s: %w", verb, errReply)
+			return fmt.Errorf("%s: %w", verb, errReply)
 		}
 		r.Missing = append(r.Missing, asked[invalid.Position])
 	}
 	others := len(wire.Missing) + len(wire.Unavailable) + len(wire.OverBudget) + len(wire.Invalid)
 	if found+others != len(asked) || wire.Values != nil && len(wire.Values) != len(asked) {
-		return nil, fmt.Errorf("%s: %w", verb, errReply)
+		return fmt.Errorf("%s: %w", verb, errReply)
 	}
 	var err1, err2, err3 error
 	r.Missing, err1 = appendIDs(r.Missing, wire.Missing)
 	r.Unavailable, err2 = appendIDs(r.Unavailable, wire.Unavailable)
 	r.OverBudget, err3 = appendIDs(r.OverBudget, wire.OverBudget)
 	if err1 != nil || err2 != nil || err3 != nil {
-		return nil, fmt.Errorf("%s: %w", verb, errReply)
+		return fmt.Errorf("%s: %w", verb, errReply)
 	}
 	if len(wire.OverBudget) > 0 {
 		r.RetryAfter = retryAfter(answer.header.Get("Retry-After"), time.Now())
 	}
-	return people, nil
+	return nil
 }
 
 func appendIDs(ids []cloakroom.Pseudonym, texts []string) ([]cloakroom.Pseudonym, error) {

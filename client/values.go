@@ -5,57 +5,47 @@ import (
 	"unicode/utf8"
 )
 
-// plainValues is the fast path for the usual answer to a resolve, in which all n people are found and all values are
-// text without escapes. It takes a sixth of the time of encoding/json. For any other answer it returns nil.
-// The values of a short answer are parts of one string, which saves an allocation for each.
-func plainValues(answer []byte, n int) []fieldList {
+// plainValues is the fast path for the usual answer to a resolve, in which all people are found and all values are
+// text without escapes. It takes a sixth of the time of encoding/json. For any other answer it returns false,
+// and may have set some of people. The values of a short answer are parts of one string, which saves an allocation for each.
+func plainValues(answer []byte, people []fieldList) bool {
 	body, ok := strings.CutPrefix(string(answer), `{"subjects":{},"values":[`)
-	if !ok || !isPlain(answer) {
-		return nil
+	if !ok || !utf8.Valid(answer) {
+		return false
 	}
-	values, all := make([]fieldList, n), make(fieldList, 0, n)
+	all := make(fieldList, 0, len(people))
 	var names []string // of the previous person, so that the next one shares the strings
-	for i := range values {
+	for i := range people {
 		if i > 0 && !skip(&body, ',') || !skip(&body, '{') {
-			return nil
+			return false
 		}
 		first := len(all)
 		for k := 0; !skip(&body, '}'); k++ {
 			if k > 0 && !skip(&body, ',') {
-				return nil
+				return false
 			}
-			name, ok := quoted(&body)
-			if !ok || !skip(&body, ':') {
-				return nil
+			if k == len(names) || !skipQuoted(&body, names[k]) {
+				name, ok := quoted(&body)
+				if !ok {
+					return false
+				}
+				names = append(names[:k], strings.Clone(name))
+			}
+			if !skip(&body, ':') {
+				return false
 			}
 			text, ok := quoted(&body)
 			if !ok {
-				return nil
+				return false
 			}
-			if k == len(names) || names[k] != name {
-				names = append(names[:k], strings.Clone(name))
-			}
-			if len(answer) > 8<<10 { // a caller who keeps one value would keep too much else
+			if len(answer) > shortAnswer { // a caller who keeps one value would keep too much else
 				text = strings.Clone(text)
 			}
 			all = append(all, namedValue{names[k], Text(text)})
 		}
-		values[i] = all[first:]
+		people[i] = all[first:]
 	}
-	if body != `],"missing":[],"invalid":[]}` && body != `],"missing":[],"over_budget":[],"invalid":[]}` {
-		return nil
-	}
-	return values
-}
-
-// isPlain reports whether text is UTF-8 without backslashes and control characters.
-func isPlain(text []byte) bool {
-	for _, c := range text {
-		if c < ' ' || c == '\\' {
-			return false
-		}
-	}
-	return utf8.Valid(text)
+	return body == `],"missing":[],"invalid":[]}` || body == `],"missing":[],"over_budget":[],"invalid":[]}`
 }
 
 // skip removes c from the start of text, and reports whether it was there.
@@ -67,10 +57,34 @@ func skip(text *string, c byte) bool {
 	return true
 }
 
-// quoted removes a string without escapes from the start of text. It returns its content, and whether there was one.
-func quoted(text *string) (content string, ok bool) {
-	if skip(text, '"') {
-		content, *text, ok = strings.Cut(*text, `"`)
+// skipQuoted removes content and its quotes from the start of text, and reports whether they were there.
+func skipQuoted(text *string, content string) bool {
+	rest := *text
+	if !skip(&rest, '"') {
+		return false
 	}
-	return content, ok
+	rest, ok := strings.CutPrefix(rest, content)
+	if !ok || !skip(&rest, '"') {
+		return false
+	}
+	*text = rest
+	return true
+}
+
+// quoted removes a string without escapes and control characters from the start of text. It returns its content, and whether there was one.
+func quoted(text *string) (content string, ok bool) {
+	if !skip(text, '"') {
+		return "", false
+	}
+	rest := *text
+	for i := range len(rest) {
+		switch c := rest[i]; {
+		case c == '"':
+			*text = rest[i+1:]
+			return rest[:i], true
+		case c < ' ', c == '\\':
+			return "", false
+		}
+	}
+	return "", false
 }

@@ -11,12 +11,19 @@ import (
 
 // FuzzPlainValues checks that the fast path agrees with encoding/json.
 func FuzzPlainValues(f *testing.F) {
-	for _, values := range []string{`{"a":"Zoë","b":""},{},{"b":"x"}`, `{"a":"\u0041"},{},{}`, `{"a":1},null,{}`, `{"a":"x",},{},{}`} {
+	for _, values := range []string{
+		`{"a":"Zoë","b":""},{},{"b":"x"}`, `{"a":"\u0041"},{},{}`, `{"a":1},null,{}`, `{"a":"x",},{},{}`,
+		`{"a":"x"},{"ab":"y"},{"a":"z"}`, `{"a":"x"},{"a\":":"y"},{}`, "{\"a\":\"\n\"},{},{}", "{\"a\":\"\xff\"},{},{}",
+	} {
 		f.Add([]byte(`{"subjects":{},"values":[`+values+`],"missing":[],"invalid":[]}`), uint8(3))
 	}
 	f.Fuzz(func(t *testing.T, body []byte, n uint8) {
+		people := make([]fieldList, n)
+		if !plainValues(body, people) {
+			return
+		}
 		var got []Fields
-		for _, person := range plainValues(body, int(n)) {
+		for _, person := range people {
 			got = append(got, person.unpack())
 		}
 		var want struct{ Values []Fields }
@@ -34,7 +41,8 @@ func TestValuesBelongToTheIDsByPosition(t *testing.T) {
 	}
 	read := func(values, missing string) (*Resolved, error) {
 		r := &Resolved{Subjects: map[cloakroom.Pseudonym]Fields{}}
-		people, err := r.add("resolve", &reply{body: []byte(`{"subjects":{},"values":[` + values + `],"missing":[` + missing + `],"invalid":[]}`)}, ids[:])
+		people := make([]fieldList, len(ids))
+		err := r.add("resolve", &reply{body: []byte(`{"subjects":{},"values":[` + values + `],"missing":[` + missing + `],"invalid":[]}`)}, ids[:], people)
 		for i, person := range people {
 			if person != nil {
 				r.Subjects[ids[i]] = person.unpack()
@@ -53,7 +61,7 @@ func TestValuesBelongToTheIDsByPosition(t *testing.T) {
 			t.Errorf("%s: got %v", values, err)
 		}
 	}
-	if plainValues([]byte(`{"subjects":{},"values":[{"a":"Zoë"}],"missing":[],"invalid":[]}`), 1) == nil {
+	if !plainValues([]byte(`{"subjects":{},"values":[{"a":"Zoë"}],"missing":[],"invalid":[]}`), make([]fieldList, 1)) {
 		t.Error("the usual answer misses the fast path")
 	}
 }
