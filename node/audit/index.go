@@ -30,7 +30,7 @@ type IndexConfig struct {
 	SectionBytes int64
 }
 
-// Index lets a search for a person skip most of a log. It is derived from the log, and can be deleted at any time.
+// Index lets a search for a person or a short time skip most of a log. It is derived from the log, and can be deleted at any time.
 // Searches may use it concurrently, and one goroutine calls Update.
 type Index struct {
 	cfg        IndexConfig

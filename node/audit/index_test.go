@@ -256,6 +256,10 @@ func TestAnIndexedSearchEqualsAScan(t *testing.T) {
 			from := r.IntN(50)
 			queries[i] = audit.Query{People: ids(r.IntN(20), r.IntN(40)), History: r.IntN(2) == 0,
 				Span: []audit.Span{{}, {}, {From: day(from)}, {From: day(from), To: day(from + 9)}}[i]}
+			if i >= 2 && seed%2 == 1 {
+				queries[i].People = nil
+				queries[i].Principal = "web"
+			}
 			if queries[i].History && r.IntN(2) == 0 {
 				queries[i].Actor = "staff-1"
 			}
@@ -285,6 +289,74 @@ func TestAnIndexedSearchEqualsAScan(t *testing.T) {
 		compare("indexed with an edit", true)
 		l.store(layOut(seed, lines))
 		compare("after the edit was undone", false)
+	}
+}
+
+// A query for a caller read each file from start to end, and a node without audit.max_size has only one.
+func TestAQueryForAShortTimeReadsNoMoreOfALongerLog(t *testing.T) {
+	s := newShop(t, rand.New(rand.NewPCG(1, 0)), nil)
+	for i := range 800 {
+		if i == 100 { // one entry has a wrong time
+			s.call(600*time.Hour, 3, 1000)
+			s.age.Add(int64(-600 * time.Hour))
+		}
+		s.call(time.Hour, 3, 1000)
+	}
+	lines := s.lines()
+	l := newIndexedLog(t, smallSection)
+	l.store(files{"log": strings.Join(lines, "")})
+	l.update()
+
+	search := func(index *audit.Index) (found []string, read int) {
+		var done, total int64
+		s := audit.Search{
+			Principal: "web", History: true, From: day(0).Add(695 * time.Hour), To: day(0).Add(705 * time.Hour),
+			Keys: monthly, ActorKeys: monthlyAEAD, Replaced: newKeys, Index: index,
+			Anchors:  []audit.Anchor{anchorOf(lines[400]), anchorOf(lines[len(lines)-1])},
+			Found:    func(line *audit.Line) { found = append(found, line.Request) },
+			Progress: func(moreDone, moreTotal int64) { done += moreDone; total += moreTotal },
+			Yield:    func() { read++ },
+		}
+		s.Files(t.Context(), l.files)
+		if len(s.Gaps)+len(s.Anchors) > 0 || done != total {
+			t.Errorf("gaps %q, absent anchors %v, progress %d of %d", s.Gaps, s.Anchors, done, total)
+		}
+		return found, read
+	}
+	want, _ := search(nil)
+	got, read := search(l.index)
+	if !slices.Equal(got, want) || len(got) != 11 {
+		t.Errorf("found %q, want the 11 lines %q", got, want)
+	}
+	if read > len(lines)/5 {
+		t.Errorf("read %d of %d lines, want at most a fifth", read, len(lines))
+	}
+}
+
+// While the node indexes, the file has other times, with hashes that fit them up to some line.
+func TestAnIndexOfForgedTimesHidesNoEntryOfACaller(t *testing.T) {
+	s := newShop(t, rand.New(rand.NewPCG(1, 0)), nil)
+	for range 200 {
+		s.call(time.Minute, 3, 1000)
+	}
+	lines := s.lines()
+	year := fmt.Sprintf(`"time":"%d`, day(0).Year())
+	for end := 20; end < 100; end += 20 {
+		forged := slices.Clone(lines)
+		var hash [sha256.Size]byte
+		for i := range end {
+			covered, _, _ := strings.Cut(strings.Replace(lines[i], year, `"time":"1999`, 1), `,"hash"`)
+			hash = sha256.Sum256(append(hash[:], covered...))
+			forged[i] = fmt.Sprintf("%s,\"hash\":\"%x\"}\n", covered, hash)
+		}
+		l := newIndexedLog(t, smallSection)
+		l.store(files{"log": strings.Join(forged, "")})
+		l.update()
+		l.store(files{"log": strings.Join(lines, "")})
+		got := l.ask(l.index, audit.Query{Principal: "web", History: true, From: day(0)})
+		if len(got.Lines) != len(lines) || !got.complete() {
+			t.Errorf("with %d forged lines: got %d of %d lines, and the gaps %q", end, len(got.Lines), len(lines), got.Gaps)
+		}
 	}
 }
 

@@ -88,7 +88,7 @@ type Search struct {
 	// Yield, if set, runs after each line of a scan.
 	Yield func()
 	// Index, if set, speeds up a query for People. Found then gets the newest sections of the log first, and may get a
-	// line twice.
+	// line twice. Other queries skip the sections outside the span with it.
 	Index *Index
 	// Anchors holds the reported entries to look for. The search removes those that it finds, those that lie
 	// in files outside the span, and those that are part of Gaps or Lost.
@@ -180,7 +180,7 @@ func (s *Search) Files(ctx context.Context, files FileSet) {
 	}
 }
 
-// scan reads every line of the files, oldest first.
+// scan reads the files line by line, oldest first.
 func (s *Search) scan(ctx context.Context, files FileSet, list []logFile) {
 	for _, v := range list {
 		s.Progress(0, v.size)
@@ -188,7 +188,7 @@ func (s *Search) scan(ctx context.Context, files FileSet, list []logFile) {
 	for _, v := range list {
 		f, err := files.reopen(ctx, v.name, v.id())
 		if err == nil {
-			err = errors.Join(s.read(ctx, progressReader{f, s.Progress}), f.Close())
+			err = errors.Join(s.scanFile(ctx, f, &v), f.Close())
 		}
 		if ctx.Err() != nil {
 			s.gap("the search ran out of time in %s, at %s: ask for a shorter time", v.name, formatTime(s.last))

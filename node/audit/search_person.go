@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// personSearch searches the files of a log for a person, in two passes. The first finds the lines of each
+// indexedSearch searches the files of a log for a person, in two passes. The first finds the lines of each
 // section, newest first, in the index or else in the log. The second links the sections to each other and to the
 // anchors, oldest first.
-type personSearch struct {
+type indexedSearch struct {
 	*Search
 	files   FileSet
 	aead    AEAD // nil: the index cannot be read
@@ -33,7 +33,7 @@ type searchedSection struct {
 // searchPerson searches the files before list[end], and returns where it has ended. If they have an index, it goes on
 // to the last file, which links that index to the newest anchor.
 func (s *Search) searchPerson(ctx context.Context, files FileSet, list []logFile, end int) int {
-	p := &personSearch{Search: s, files: files, inflate: flate.NewReader(nil)}
+	p := &indexedSearch{Search: s, files: files, inflate: flate.NewReader(nil)}
 	if end == len(list) || slices.ContainsFunc(list[:end], func(v logFile) bool { return p.stored(&v, 0) }) {
 		if aead, err := s.Index.cfg.Key(); err == nil {
 			defer aead.Destroy()
@@ -60,13 +60,13 @@ func (s *Search) searchPerson(ctx context.Context, files FileSet, list []logFile
 }
 
 // stored reports whether the index has a file for a section.
-func (s *personSearch) stored(v *logFile, number int) bool {
+func (s *indexedSearch) stored(v *logFile, number int) bool {
 	_, err := os.Stat(filepath.Join(s.Index.cfg.Dir, sectionName(v, number)))
 	return err == nil
 }
 
 // find is the first pass over one file. It returns the sections newest first.
-func (s *personSearch) find(ctx context.Context, v *logFile) (sections []searchedSection, err error) {
+func (s *indexedSearch) find(ctx context.Context, v *logFile) (sections []searchedSection, err error) {
 	f, err := s.files.reopen(ctx, v.name, v.id())
 	if err != nil {
 		return nil, err
@@ -112,7 +112,7 @@ func continues(before Head, line []byte) bool {
 }
 
 // fromLog searches the next section of r line by line.
-func (s *personSearch) fromLog(ctx context.Context, r *sectionReader, v *logFile) searchedSection {
+func (s *indexedSearch) fromLog(ctx context.Context, r *sectionReader, v *logFile) searchedSection {
 	p := searchedSection{file: v, number: r.number}
 	p.section = r.summarize(ctx, func(covered []byte, head Head, at time.Time) {
 		if s.isAnchor(head) {
@@ -126,7 +126,7 @@ func (s *personSearch) fromLog(ctx context.Context, r *sectionReader, v *logFile
 
 // fromIndex searches a [section] in its index. It reports false if the caller must read the log instead, because the
 // index is missing or damaged, or the section is [section.Irregular].
-func (s *personSearch) fromIndex(f *os.File, v *logFile, number int) (p searchedSection, ok bool) {
+func (s *indexedSearch) fromIndex(f *os.File, v *logFile, number int) (p searchedSection, ok bool) {
 	if s.aead == nil {
 		return p, false
 	}
@@ -139,7 +139,7 @@ func (s *personSearch) fromIndex(f *os.File, v *logFile, number int) (p searched
 
 // readIndex finds the anchors and the person's lines in the index of p, or else marks p as irregular. The log may have
 // been edited while it was indexed, so the section must end at an anchor, or lead to the entry after it.
-func (s *personSearch) readIndex(r *indexReader, p *searchedSection) error {
+func (s *indexedSearch) readIndex(r *indexReader, p *searchedSection) error {
 	linked := p.First == nil || s.isAnchor(p.Last) || continues(p.Last, s.next)
 	if !linked {
 		p.Irregular = true
@@ -179,9 +179,9 @@ func (s *personSearch) readIndex(r *indexReader, p *searchedSection) error {
 // linkAll is the second pass: it checks the hash chain across the sections, oldest first. It reads a
 // [section] from the log again if that is [section.Irregular] or does not continue the one before it. So the
 // gaps are those of a full scan.
-func (s *personSearch) linkAll(ctx context.Context, sections []searchedSection) {
+func (s *indexedSearch) linkAll(ctx context.Context, sections []searchedSection) {
 	for i := range sections {
-		for before := max(i-2, 0); sections[i].Repeats && before < i; before++ {
+		for before := max(i-repeatReach, 0); sections[i].Repeats && before < i; before++ {
 			sections[before].Irregular = true // only their lines show which are repeated
 		}
 	}
@@ -199,21 +199,27 @@ func (s *personSearch) linkAll(ctx context.Context, sections []searchedSection) 
 			}
 			s.unnamed = cmp.Or(counted, s.unnamed)
 		case whole:
-			s.link(covered, first)
-			if p.Last != first {
-				s.dateFirstEntry(p.file.secondAt)
-				s.extendTo(p.Last, p.LastTime)
-			}
-			s.repeats.hashes = nil
-			for _, head := range p.anchors {
-				s.recordHead(head)
-			}
+			s.linkSection(p)
 		}
 	}
 }
 
+// linkSection adds a regular section that has entries to the hash chain, from its summary.
+func (s *Search) linkSection(p *searchedSection) {
+	covered, first, _ := splitLine(p.First)
+	s.link(covered, first)
+	if p.Last != first {
+		s.dateFirstEntry(p.file.secondAt)
+		s.extendTo(p.Last, p.LastTime)
+	}
+	s.repeats.hashes = nil
+	for _, head := range p.anchors {
+		s.recordHead(head)
+	}
+}
+
 // rescan links and matches each line of a section.
-func (s *personSearch) rescan(ctx context.Context, p *searchedSection) error {
+func (s *indexedSearch) rescan(ctx context.Context, p *searchedSection) error {
 	f, err := s.files.reopen(ctx, p.file.name, p.file.id())
 	if err != nil {
 		return err

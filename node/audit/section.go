@@ -16,12 +16,23 @@ type section struct {
 	First    []byte // the first entry; nil if there is none
 	Last     Head
 	LastTime time.Time
+	// Earliest and Latest bound the times of the entries, also if the clock has jumped. Older releases have stored neither.
+	Earliest time.Time `json:",omitzero"`
+	Latest   time.Time `json:",omitzero"`
 	// Irregular says that the entries do not simply follow each other: the section has a gap, a loss or repeated lines, or
 	// cannot be read. A search reads such a section from the log.
 	Irregular bool
 	Repeats   bool  // lines may be copies of those in an earlier section
 	Final     bool  // the file ends with this section
 	End       int64 // offset after the last line, in the file's text
+}
+
+// repeatReach is how many sections before a repeated line its original may lie.
+const repeatReach = 2
+
+// liesOutside reports whether all entries of the section are known to lie outside the span.
+func (p *section) liesOutside(span Span) bool {
+	return !p.Earliest.IsZero() && !span.Overlaps(p.Earliest, p.Latest)
 }
 
 // sectionReader reads the sections of a file one after the other.
@@ -86,11 +97,15 @@ func (r *sectionReader) summarize(ctx context.Context, visit func(covered []byte
 		if lost || breaksChain {
 			p.Irregular = true
 		}
+		p.LastTime = timeOf(covered)
+		if p.First == nil || p.LastTime.Before(p.Earliest) {
+			p.Earliest = p.LastTime
+		}
+		p.Latest = later(p.Latest, p.LastTime)
 		if p.First == nil {
 			p.First = bytes.Clone(line)
 		}
 		c.head = head
-		p.LastTime = timeOf(covered)
 		visit(covered, head, p.LastTime)
 	})
 	p.Last = c.head
