@@ -1,6 +1,7 @@
 """Stands for a personal field in a query, and turns an order by it into SQL on the pseudonym."""
 
 import json
+from collections import defaultdict
 from typing import Any
 
 from django.core.exceptions import FieldError
@@ -12,6 +13,9 @@ from ._order import rank
 
 # The querysets that release 0.4.0 has pickled name these classes.
 _Exact, _Contains, _In, _IsNull = (LOOKUPS[name] for name in ("exact", "contains", "in", "isnull"))
+
+_SHORT_LIST = 8
+_MAX_DIGITS = 3  # so a key of an order has at most 4,096 parameters
 
 
 class PersonalColumn(Col):
@@ -53,16 +57,37 @@ class PersonalColumn(Col):
         ranks, sign = ranked[self], -1 if keys[position].descending else 1
         last = sign * (max(ranks.values(), default=0) + 1)
         column, _ = compiler.compile(self.pseudonym())
-        if connection.vendor == "postgresql":  # CASE would compare each row with every person
+        if connection.vendor == "postgresql":
             table = json.dumps({str(person): sign * place for person, place in ranks.items()})
             return f"COALESCE((%s::jsonb ->> {column}::text)::int, {last})", (table,)
         prepare = self.pseudonym().target.get_db_prep_value
-        cases = "".join(f" WHEN %s THEN {sign * place}" for place in ranks.values())
-        return f"CASE {column} WHEN NULL THEN 0{cases} ELSE {last} END", tuple(prepare(p, connection) for p in ranks)
+        places = {str(prepare(person, connection)): sign * place for person, place in ranks.items()}
+        sql, params = _look_up(column, places, last)
+        return sql, tuple(params)
 
     def _occurs_in(self, expression: Any) -> bool:
         parts = [] if isinstance(expression, PersonalLookup) else getattr(expression, "get_source_expressions", list)()
         return expression == self or any(map(self._occurs_in, parts))
+
+
+def _look_up(column: str, places: dict[str, int], last: int, digit: int = 1) -> tuple[str, list[str]]:
+    """Return SQL and parameters for the place of the column's pseudonym, or `last` if it has none.
+
+    The pseudonym's last digits choose a short list, and its offset in that list chooses the place. So a row is compared
+    with few people, and there are few parameters. A binary search would depend on the column's type and collation.
+    """
+    if len(places) <= _SHORT_LIST or digit > _MAX_DIGITS:
+        cases = "".join(f" WHEN {1 + i * (len(id) + 1)} THEN {place}" for i, (id, place) in enumerate(places.items()))
+        return f"CASE INSTR(%s, {column}) WHEN 0 THEN {last}{cases} ELSE {last} END", [",".join(places)]
+    groups = defaultdict[str, dict[str, int]](dict)
+    for id, place in places.items():
+        groups[id[-digit]][id] = place
+    cases, params = "", list[str]()
+    for character, group in sorted(groups.items()):
+        sql, lists = _look_up(column, group, last, digit + 1)
+        cases += f" WHEN '{character}' THEN {sql}"
+        params += lists
+    return f"CASE SUBSTR({column}, -{digit}, 1){cases} ELSE {last} END", params
 
 
 def _order_keys(compiler: Any) -> list[Any]:
