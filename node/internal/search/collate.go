@@ -114,7 +114,19 @@ func (c *Collator) Compare(a, b []byte, direction int) int {
 	if x, y := c.firstWeight(a), c.firstWeight(b); x != y && x != 0 && y != 0 {
 		return direction * cmp.Compare(x, y)
 	}
-	return direction * c.library.Compare(prepare(c.prepared[0], a), prepare(c.prepared[1], b))
+	same := sameWords(a, b)
+	return direction * c.library.Compare(prepare(c.prepared[0], a[same:]), prepare(c.prepared[1], b[same:]))
+}
+
+// sameWords returns the position of the last space up to which two values are equal, or 0. What precedes it cannot
+// change their order, because no contraction or accent reaches across a space. Neighbours in a list often share a first name.
+func sameWords(a, b []byte) (space int) {
+	for i := 0; i < min(len(a), len(b)) && a[i] == b[i]; i++ {
+		if a[i] == ' ' {
+			space = i
+		}
+	}
+	return space
 }
 
 // firstWeight returns the first primary weight of a Latin or Cyrillic value, or 0 if its first two letters do not determine it.

@@ -2,6 +2,7 @@ package search
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
@@ -112,4 +113,31 @@ func FuzzCollator(f *testing.F) {
 			t.Errorf("%s: %+q and %+q: got %d and %d, want %d", tag, a, b, got, byKey, want)
 		}
 	})
+}
+
+func TestSharedWordsDoNotChangeTheOrder(t *testing.T) {
+	pieces := []string{" ", " ", " ", "a", "A", "e", "é", "ô", "\u0301", "\u0323", "\u00ad", "l", "·", "c", "h", "dz", "s", "-", "и", "\u0306", "김", "王", "เ", "ก"}
+	random := rand.New(rand.NewPCG(1, 2))
+	text := func() (s string) {
+		for range random.IntN(5) {
+			s += pieces[random.IntN(len(pieces))]
+		}
+		return s
+	}
+	for _, tag := range []string{"", "fr-CA", "da", "cs", "hu", "th", "ru", "ko", "zh"} {
+		locale, err := ParseLocale(tag)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := NewCollator(locale, make([]byte, CollatorBytes))
+		for range 3000 {
+			shared := text() + " " + text()
+			a, b := []byte(shared+text()), []byte(shared+text())
+			want := c.library.Compare(prepare(nil, a), prepare(nil, b))
+			if got := c.Compare(a, b, 1); got != want {
+				t.Fatalf("locale %q, %+q and %+q: got %d, want %d", tag, a, b, got, want)
+			}
+		}
+		c.Close()
+	}
 }
