@@ -18,9 +18,11 @@ import (
 	"cloakroom/internal/ui/connect"
 )
 
-// searchPage is the largest number of hits that one request asks for. A budget allows or refuses a
-// page as a whole.
-const searchPage = 200
+// The largest number of hits that one request asks for.
+const (
+	searchPage = 200
+	sortedPage = 1000 // the most that a node allows, because it reads everybody who matches for each page
+)
 
 func searchCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	s := client.Search{Level: cloakroom.Linearizable}
@@ -150,7 +152,11 @@ func runSearch(ctx context.Context, env *cli.Env, server *client.Client, s clien
 // collectHits fetches pages until it has s.Limit hits. With an error it returns the hits so far.
 func collectHits(ctx context.Context, server *client.Client, s client.Search) (*client.Hits, error) {
 	all := &client.Hits{Subjects: map[cloakroom.Pseudonym]client.Fields{}}
-	for limit, size := s.Limit, searchPage; ; s.Cursor = all.Cursor {
+	size := searchPage
+	if s.Order != "" {
+		size = sortedPage
+	}
+	for limit := s.Limit; ; s.Cursor = all.Cursor {
 		s.Limit = min(limit-len(all.IDs), size)
 		page, err := server.Search(ctx, s)
 		if errors.Is(err, cloakroom.ErrTooLarge) && s.Limit > 1 { // the values do not fit the node's buffers
