@@ -39,12 +39,12 @@ const entryCost = 512
 // grownBounds returns the bounds of a log on disk that grows with its state, so that the snapshots cost in proportion
 // to the writes. added is how much the state has grown since the newest snapshot. A start applies new records about as
 // fast as it loads them, so their entries, which are a third larger, bring no snapshot nearer. Other entries make a
-// start slower, and may take a third of the state's size. Writers wait only when log and file leave no room for the
-// next snapshot within three times that size.
+// start slower, and may take a third of the state's size. So may all entries of an idle log. Writers wait only when log
+// and file leave no room for the next snapshot within three times that size.
 func grownBounds(fixed bounds, state, snapshot, added int64) bounds {
 	return bounds{
 		full:     max(fixed.full, int(state/3+max(added, 0)*4/3)),
-		idle:     max(fixed.idle, int(state)),
+		idle:     max(fixed.idle, int(state)) / 3,
 		retained: max(fixed.retained, int(state/9)),
 		budget:   max(fixed.budget, int(2*state-snapshot), int(state*3/4)),
 	}

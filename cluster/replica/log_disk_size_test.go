@@ -51,6 +51,20 @@ func TestAnImportIntoAGrowingLogTakesOneSnapshotAtItsEnd(t *testing.T) {
 	})
 }
 
+// Otherwise every later start would apply half of the records from the log.
+func TestAnImportThatDoublesTheStateEndsWithASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := growing(t, 200, "a")
+		for want := range uint64(2) {
+			d.fill(100, growingEntry)
+			<-time.After(2 * idleAfter * watchEvery)
+			if n := d.peers["a"].Status().Compactions; n != want+1 {
+				t.Errorf("got %d snapshots after %d imports", n, want+1)
+			}
+		}
+	})
+}
+
 func TestUpdatesGetSnapshotsInProportionToTheState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := growing(t, 120, "a")
