@@ -135,8 +135,8 @@ func (n *node) configure() error {
 		text += "  tls: internal\n"
 	}
 	text += fmt.Sprintf("cluster:\n  listen: %q\n  advertise: %[1]q\n", n.peerAddr)
-	if n.cluster.run.shards > 0 {
-		text += fmt.Sprintf("  shards: %d\n", n.cluster.run.shards)
+	if shards := n.cluster.shards(); shards > 0 {
+		text += fmt.Sprintf("  shards: %d\n", shards)
 	}
 	if n.cluster.memoryOnly {
 		text += "recovery: { mode: none }\n"
@@ -145,6 +145,17 @@ func (n *node) configure() error {
 		text += "memory: { lock: \"off\" }\n"
 	}
 	return os.WriteFile(n.config(), []byte(text), 0o600)
+}
+
+// upShards is the number of shards with which `up` founds a cluster.
+const upShards = 4
+
+// shards returns the number of shards, or 0 for the default of `node init`. A cluster that begins with one node is like one of `up`.
+func (c *cluster) shards() int {
+	if c.options.nodes > 1 {
+		return c.run.shards
+	}
+	return cmp.Or(c.run.shards, upShards)
 }
 
 func (c *cluster) path(name string) string { return filepath.Join(c.dir, name) }
