@@ -39,7 +39,7 @@ memory: { lock: off, limit: 64MiB }
 log: { level: warn }
 `
 
-// withTwoShards fills the folder as a first run of up with --safe=false would, but with 2 shards instead of 16. Each shard adds to
+// withTwoShards fills the folder as a first run of up with --safe=false would, but with 2 shards instead of 4. Each shard adds to
 // the cost of every start, backup and rotation. Tests of the first run itself do without this.
 func (u *upUser) withTwoShards() *upUser { return u.withAppBudgets(upcmd.AppBudget) }
 
@@ -159,9 +159,13 @@ func TestUpGivesTokensForEveryTask(t *testing.T) {
 		cloakroom resolve $id --field email --token-file news.token
 		cloakroom audit query --subject $id --token-file 'my shop/auditor.token'
 		cloakroom principals budget app 500000/1h 600000/24h --token-file 'my shop/access.token'
-		cloakroom principals list --token-file 'my shop/access.token'`)
+		cloakroom principals list --token-file 'my shop/access.token'
+		cloakroom status --token-file 'my shop/operator.token'`)
 	if !strings.Contains(got, "500000/1h") {
 		t.Errorf("no budget in:\n%s", got)
+	}
+	if !strings.Contains(got, " 4, 4 led here") {
+		t.Errorf("want four shards in:\n%s", got)
 	}
 }
 

@@ -330,6 +330,10 @@ func joinStandalone(ctx context.Context, env *cli.Env, folder *upFolder, config 
 	return nil
 }
 
+// newClusterShards is the number of shards in a new cluster of `up`. Such a cluster usually stays small. With few
+// shards, more writes share an fsync.
+const newClusterShards = 4
+
 // foundStandalone founds the cluster, and returns its first field for the banner's example. The share goes to a new file at share.
 func foundStandalone(env *cli.Env, s *settings, config []byte, schema *nodecmd.Schema, share string) (*bannerField, error) {
 	if err := s.checkNewShare(share); err != nil {
@@ -349,6 +353,7 @@ func foundStandalone(env *cli.Env, s *settings, config []byte, schema *nodecmd.S
 		return nil, err
 	}
 	cfg.Schema = first.Schema
+	cfg.Shards = newClusterShards
 	cfg.UnsafeApp = !s.Safe
 	s.AppLimited = s.Safe
 	s.ShareFile = share
