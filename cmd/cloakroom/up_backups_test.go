@@ -160,6 +160,9 @@ func TestUpNoticesALostDiskAndOneRestoreCommandLeavesNoFollowUpSteps(t *testing.
 	})
 	u.awaitNothingLeft()
 	u.resolves(ada, "")
+	if got := p.Log.String(); !strings.Contains(got, "number of shards, which is 4") || strings.Contains(got, "cluster.shards") {
+		t.Errorf("want the backup's four shards without a warning, got:\n%s", got)
+	}
 	for _, name := range []string{"app", "operator", "access", "auditor", "backup"} {
 		u.fails("cloakroom principals list --token-file lost/"+name+".token", "revoked")
 	}

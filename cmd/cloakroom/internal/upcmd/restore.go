@@ -33,7 +33,7 @@ func restoreStandalone(ctx context.Context, env *cli.Env, job *backupJob, config
 	if cfg.Cluster == "" {
 		return f.refuseUnknownSigner(cfg.Backups[0], unknown)
 	}
-	backupcmd.PrintShards(env, cfg.Backups, first.Shards)
+	backupcmd.PrintShards(env, cfg.Backups, 0) // the file that `up` writes has no cluster.shards
 	made, err := s.folder.Restore(config, cfg)
 	if errors.Is(err, node.ErrNotEmpty) {
 		return cli.Usagef("--restore: %w; if the restore has finished, leave out --restore and the flags that belong to it", err)
