@@ -76,7 +76,7 @@ func clusterSettings(f *File) []setting {
 		{key: "cluster.replication", value: oneOf(&f.Cluster.Replication, 1, 3), defaultText: "3", shared: true,
 			doc: "How many nodes hold each shard, if the cluster has that many. With 3 a shard survives the loss of one node; with 1 it does not. Fixed for the life of the cluster."},
 		{key: "cluster.shards", value: number(&f.Cluster.Shards, 1, 64), defaultText: "16", shared: true,
-			doc: "The number of shards into which the data is divided. Fixed for the life of the cluster."},
+			doc: "The number of shards into which the data is divided. Fixed for the life of the cluster. `up` founds a cluster with 4."},
 		{key: "cluster.dead_after", value: timeSpan(&f.Cluster.DeadAfter, 5*time.Second, 24*time.Hour), defaultText: "60s", shared: true,
 			doc: "How long a node may be unreachable before other nodes rebuild its replicas."},
 		{key: "cluster.read_replicas", value: boolean(&f.Cluster.ReadReplicas), defaultText: "false", shared: true,
