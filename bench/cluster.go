@@ -135,7 +135,7 @@ func (n *node) configure() error {
 		text += "  tls: internal\n"
 	}
 	text += fmt.Sprintf("cluster:\n  listen: %q\n  advertise: %[1]q\n", n.peerAddr)
-	if shards := n.cluster.shards(); shards > 0 {
+	if shards := n.cluster.shardCount(); shards > 0 {
 		text += fmt.Sprintf("  shards: %d\n", shards)
 	}
 	if n.cluster.memoryOnly {
@@ -150,8 +150,8 @@ func (n *node) configure() error {
 // upShards is the number of shards with which `up` founds a cluster.
 const upShards = 4
 
-// shards returns the number of shards, or 0 for the default of `node init`. A cluster that begins with one node is like one of `up`.
-func (c *cluster) shards() int {
+// shardCount returns the number of shards, or 0 for the default of `node init`. A cluster that begins with one node is like one of `up`.
+func (c *cluster) shardCount() int {
 	if c.options.nodes > 1 {
 		return c.run.shards
 	}
