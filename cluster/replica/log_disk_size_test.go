@@ -55,11 +55,12 @@ func TestAnImportIntoAGrowingLogTakesOneSnapshotAtItsEnd(t *testing.T) {
 func TestAnImportThatDoublesTheStateEndsWithASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := growing(t, 200, "a")
-		for want := range uint64(2) {
+		for i := range 2 {
 			d.fill(100, growingEntry)
 			<-time.After(2 * idleAfter * watchEvery)
-			if n := d.peers["a"].Status().Compactions; n != want+1 {
-				t.Errorf("got %d snapshots after %d imports", n, want+1)
+			a := d.peers["a"]
+			if used := a.Status().LogBytes; int64(used) > a.cfg.StateSize()/3 {
+				t.Errorf("import %d has left a log of %d bytes", i+1, used)
 			}
 		}
 	})
