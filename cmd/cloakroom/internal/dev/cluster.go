@@ -90,6 +90,10 @@ func consecutive(first string, n int) ([]string, error) {
 
 // start opens all API ports, then starts the nodes in order. The first node founds the cluster.
 func (c *cluster) start(ctx context.Context) error {
+	var timeout time.Duration // a port that the user has chosen is refused at once if it is in use
+	if strings.HasSuffix(c.slots[0].listen, ":0") {
+		timeout = reopenTimeout
+	}
 	if err := c.reservePorts(ctx); err != nil {
 		return err
 	}
@@ -105,7 +109,7 @@ func (c *cluster) start(ctx context.Context) error {
 		var err error
 		if c.port != nil {
 			listeners[i] = c.port.borrow()
-		} else if listeners[i], err = listen(ctx, s.listen, 0); err != nil {
+		} else if listeners[i], err = listen(ctx, s.listen, timeout); err != nil {
 			return err
 		}
 		s.listen = listeners[i].Addr().String()
@@ -120,6 +124,10 @@ func (c *cluster) start(ctx context.Context) error {
 	}
 	return c.waitHealthy(ctx, nil)
 }
+
+// reopenTimeout is how long a port that this process has closed may stay busy. A child process that is just being
+// started has a copy of the listener.
+const reopenTimeout = 5 * time.Second
 
 // listen opens a TCP listener. It retries for timeout, because a port that was just closed may be busy.
 func listen(ctx context.Context, addr string, timeout time.Duration) (net.Listener, error) {
@@ -172,7 +180,7 @@ func (c *cluster) open(ctx context.Context, s *nodeSlot, n *node.Node, listener 
 	if listener != nil {
 		return n.Serve(listener)
 	}
-	listener, err := listen(ctx, s.listen, 5*time.Second)
+	listener, err := listen(ctx, s.listen, reopenTimeout)
 	if err != nil {
 		return err
 	}
