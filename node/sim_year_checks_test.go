@@ -266,6 +266,10 @@ func (y *year) checkAuditLogs() bool {
 			}
 		}
 		r := check.Compare(want)
+		if r.Has(audit.FaultDeleted) { // a node reports a trim after it has deleted the file, so the command loads the heads again
+			y.t.Logf("the audit log of %s lacks its start: %v", name, r.Faults)
+			return false
+		}
 		if len(r.Faults)+len(r.Changed) > 0 || (len(r.Absent) > 0 && y.off == "") {
 			y.t.Errorf("the audit log of %s: %+v", name, r)
 		}
