@@ -428,7 +428,7 @@ func (w *snapshotWriter) finish() (*snapshotFile, error) {
 	if w.own && s.cfg.CheckOwnSnapshot != nil {
 		check = s.cfg.CheckOwnSnapshot
 	}
-	// This read looks for faults of the disk, so a CRC will do. Whoever changes the file on purpose breaks its signed checksum.
+	// This read looks for faults of the disk, so a CRC will do. If somebody changes the file on purpose, its signed checksum fails.
 	file, err := w.store.verify(w.name+disk.TempSuffix, check, crc32.NewIEEE(), func(crc, stored []byte, _ Signer) bool {
 		return bytes.Equal(crc, w.crc.Sum(nil)) && bytes.Equal(stored, end[:])
 	})
