@@ -18,7 +18,7 @@ import (
 	"cloakroom/internal/test/ports"
 )
 
-// httpGuideChecks use the functions of use/http.md, in the form of its console blocks.
+// httpGuideChecks use the functions of use/http-api.md, in the form of its console blocks.
 const httpGuideChecks = `
 $ touch rows/$OBJECTED rows/$RESTRICTED rows/$LEAVING; page $OBJECTED $RESTRICTED $LEAVING
 Nora Berg
@@ -105,7 +105,7 @@ func TestTheHTTPGuideBuildsAShop(t *testing.T) {
 	needsHTTPTools(t)
 	addrs, err := ports.Free(4)
 	must(t, err)
-	r, blocks := pageInAFolder(t, "use/http.md", strings.NewReplacer("127.0.0.1:8200", addrs[0]))
+	r, blocks := pageInAFolder(t, "use/http-api.md", strings.NewReplacer("127.0.0.1:8200", addrs[0]))
 	if len(blocks) != 3 || len(blocks["sh"]) != 2 {
 		t.Fatal("the page has a block that nothing runs")
 	}
@@ -159,8 +159,9 @@ func needsHTTPTools(t *testing.T) {
 }
 
 // pageInAFolder returns a reader with an empty folder, and the code blocks of a page by their language.
+// It leaves out the blocks below the heading "More calls", which follow runs.
 func pageInAFolder(t *testing.T, page string, changes *strings.Replacer) (*guideReader, map[string][]string) {
-	text := readText(t, "../../../docs/"+page)
+	text, _, _ := strings.Cut(readText(t, "../../../docs/"+page), "\n## More calls\n")
 	blocks := map[string][]string{}
 	for _, block := range fenced.FindAllStringSubmatch(changes.Replace(text), -1) {
 		blocks[block[1]] = append(blocks[block[1]], block[2])

@@ -71,10 +71,10 @@ func siteGrant(t *testing.T) []string {
 	return strings.Fields(flags)
 }
 
-// saveShopSchema returns a file with the schema of docs/use/http.md.
+// saveShopSchema returns a file with the schema of docs/use/http-api.md.
 func saveShopSchema(t *testing.T) string {
 	path := t.TempDir() + "/schema.yaml"
-	schema := fenced.FindStringSubmatch(readText(t, "../../../docs/use/http.md"))[2]
+	schema := fenced.FindStringSubmatch(readText(t, "../../../docs/use/http-api.md"))[2]
 	must(t, os.WriteFile(path, []byte(schema), 0o600))
 	return path
 }

@@ -41,7 +41,7 @@ func TestIntegrationSitesFilesWorkWithOneNode(t *testing.T) {
 	t.Parallel()
 	addrs, err := ports.Free(2)
 	must(t, err)
-	r, blocks := pageInAFolder(t, "use/http.md", strings.NewReplacer())
+	r, blocks := pageInAFolder(t, "use/http-api.md", strings.NewReplacer())
 	outside := r.folder
 	r.folder = filepath.Join(outside, "shop")
 	must(t, os.Mkdir(r.folder, 0o700))

@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// typedFields adds the other types to the schema of use/http.md.
+// typedFields adds the other types to the schema of use/http-api.md.
 const typedFields = `  - {name: phone, type: phone, purposes: [display], max_retention: 10y}
   - {name: born, type: date, purposes: [display], max_retention: 10y}
   - {name: settings, type: json, purposes: [display], max_retention: 10y}
