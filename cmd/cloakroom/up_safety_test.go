@@ -137,7 +137,7 @@ func TestARestoreRehearsalDoesNotDisturbTheRunningOriginal(t *testing.T) {
 	u.awaitBackup("backups", 0)
 	ada := u.deposit()
 	u.Shell("cloakroom backup save backups" + asOperator)
-	page, err := os.ReadFile("../../docs/operate/backups-check.md")
+	page, err := os.ReadFile("../../docs/operate/backups.md")
 	must(t, err)
 	_, line, _ := strings.Cut(string(page), "\ncloakroom up rehearsal-data ")
 	line, _, _ = strings.Cut(line, " --listen ")

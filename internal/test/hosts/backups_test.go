@@ -125,6 +125,7 @@ func TestIntegrationTheBackupGuideWorksAsWritten(t *testing.T) {
 	if !json.Valid([]byte(p.page.Take(t, "Delete old versions with a lifecycle rule", 1).Script)) {
 		t.Error("the lifecycle rule is not JSON")
 	}
+	p.page.Take(t, "Set when erased data is deleted from the disks", 1) // TestThePageOnRecovery runs it
 
 	p.words = append(p.words, " FINGERPRINT", " "+p.find(p.enter("Take a backup", 1), `cluster +(\S+)`))
 	p.find(n1.Do("operator", "status"), `backup +20`)

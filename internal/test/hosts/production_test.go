@@ -17,7 +17,7 @@ func TestPackagedProduction(t *testing.T) {
 		t.Skip("`make packages` runs this as root")
 	}
 	page, debian := ReadRunbook(t, "../../../docs/operate/production.md"), Debian(t)
-	included := []string{"routine", "keys", "backups-nightly", "backups-other-restores", "recovery-all-machines", "copy-folder", "upgrade", "alerts"}
+	included := []string{"routine", "keys", "backups", "recovery", "upgrade", "alerts"}
 	for _, name := range included {
 		page.Include(t, "../../../docs/operate/"+name+".md")
 	}

@@ -17,7 +17,7 @@ const recoveryFolder = "../../../docs/operate/"
 // recoveryPage enters the commands of the pages on recovery for n1, as they stand there.
 type recoveryPage struct {
 	*Fleet
-	unread map[string]string // the pages that were not followed yet, by file name
+	unread map[string]string // the sections that were not followed yet, by heading
 	ticket string
 	token  string // of a caller
 }
@@ -32,19 +32,25 @@ func withoutRunbookBlocks(page string) string {
 	})
 }
 
-// readRecoveryPages returns the guide on recovery and the pages of its further tasks, by file name.
-func readRecoveryPages(t *testing.T) map[string]string {
+// readRecoverySections returns the sections of the guides on recovery and on erased data, by heading.
+func readRecoverySections(t *testing.T) map[string]string {
 	paths, err := filepath.Glob(recoveryFolder + "recovery*.md")
 	must(t, err)
-	paths = append(paths, recoveryFolder+"accept-loss.md", recoveryFolder+"copy-folder.md", recoveryFolder+"erased-data.md")
-	pages := map[string]string{}
+	paths = append(paths, recoveryFolder+"backups-delete.md")
+	sections := map[string]string{}
 	for _, path := range paths {
-		pages[filepath.Base(path)] = withoutRunbookBlocks(readText(t, path))
+		if filepath.Base(path) == oldLogsPage {
+			continue // TestAdviceOnLogsThatWereSetAside enters it
+		}
+		for section := range strings.SplitSeq(withoutRunbookBlocks(readText(t, path)), "\n## ") {
+			heading, _, _ := strings.Cut(section, "\n")
+			sections[heading] += section
+		}
 	}
-	return pages
+	return sections
 }
 
-// follow enters the commands of a page, and returns what they printed.
+// follow enters the commands of a section, and returns what they printed.
 func (p *recoveryPage) follow(name string) (printed string) {
 	p.t.Helper()
 	blocks := fenced.FindAllStringSubmatch(p.unread[name], -1)
@@ -120,7 +126,7 @@ func TestThePageOnRecovery(t *testing.T) {
 	const kept, erased, late = 1, 2, 3
 	f, n1 := startThreeNodes(t, nil)
 	must(t, os.WriteFile(filepath.Join(f.Dir, "share"), []byte(f.Shares[0]+"\r\n"), 0o600))
-	p := &recoveryPage{Fleet: f, unread: readRecoveryPages(t), token: f.Principal(n1, "worker", workerGrant...)}
+	p := &recoveryPage{Fleet: f, unread: readRecoverySections(t), token: f.Principal(n1, "worker", workerGrant...)}
 	says := func(printed, want string) {
 		t.Helper()
 		if !strings.Contains(printed, want) {
@@ -131,13 +137,13 @@ func TestThePageOnRecovery(t *testing.T) {
 	p.awaitStatus("PUT", kept, "200 201")
 	p.awaitStatus("PUT", erased, "200 201")
 	p.awaitCopy(2)
-	p.follow("erased-data.md")
+	p.follow("Set when erased data is deleted from the disks")
 	must(t, n1.Process().Stop(defaultTimeout))
-	p.follow("copy-folder.md")
+	p.follow("Copy a folder")
 	n1.Run("")
 	f.AwaitSettled(3, time.Minute)
 	p.lose("", "n3")
-	says(p.follow("recovery.md"), "wipe it")
+	says(p.follow("One machine is gone"), "wipe it")
 	p.awaitStatus("DELETE", erased, "200") // with two nodes, both have every acknowledged write
 	p.awaitStatus("PUT", late, "200 201")
 	f.Join(n1, "n3")
@@ -145,7 +151,7 @@ func TestThePageOnRecovery(t *testing.T) {
 
 	p.lose("", "n2", "n3")
 	begun := time.Now()
-	says(p.follow("recovery-two-machines.md"), "only cut off")
+	says(p.follow("Two of three machines are gone"), "only cut off")
 	p.awaitStatus("GET", late, "200")
 	t.Logf("from the loss to the first answer: %v", time.Since(begun))
 	says(p.enter("cloakroom status"), "n2, n3: keep each")
@@ -155,21 +161,21 @@ func TestThePageOnRecovery(t *testing.T) {
 
 	p.lose("shards", "n1")
 	p.enter("cloakroom node run --config n1.yaml")
-	says(p.follow("recovery-shard.md"), "in the backup")
+	says(p.follow("A shard has stopped"), "in the backup")
 	p.awaitStatus("GET", kept, "200")
 	p.awaitStatus("PUT", erased, "409")
 	p.awaitStatus("GET", late, "503")
-	p.follow("accept-loss.md")
+	p.follow("Accept a loss")
 	p.awaitStatus("GET", late, "404")
 
 	p.lose("", "n1")
-	says(p.follow("recovery-all-machines.md"), "Later erasures and revocations may be missing")
+	says(p.follow("Recover from a copied folder"), "Later erasures and revocations may be missing")
 	p.awaitStatus("GET", kept, "200")
 
 	must(t, os.Rename(n1.Data(), n1.Data()+".gone"))
 	n1.awaitOutput("were deleted or moved", "health")
-	says(p.follow("recovery-disk.md"), "the shares open every record")
-	delete(p.unread, oldLogsPage) // TestAdviceOnLogsThatWereSetAside enters it
+	says(p.follow("A disk has failed"), "the shares open every record")
+	delete(p.unread, "End all older backups") // TestTheManualsCommandsMakeAllOlderBackupsUnreadable runs it
 	for name, text := range p.unread {
 		if strings.Contains(text, "```") {
 			t.Errorf("%s has commands that were not entered", name)
