@@ -24,7 +24,7 @@ nav:
       docs/start/django.md, docs/start/gitea.md,
       docs/start/nextjs.md, docs/start/move-in.md, docs/start/limits.md]
   - Use:
-      - Clients: [docs/use/node.md, docs/use/python.md, docs/use/go.md, docs/use/elixir.md, docs/use/php-ruby-java.md, docs/use/http.md,
+      - Clients: [docs/use/node.md, docs/use/python.md, docs/use/go.md, docs/use/elixir.md, docs/use/php-ruby-java.md,
           docs/use/django.md, docs/use/integrate.md, docs/use/clients.md]
       - Examples: [examples/node/README.md, examples/python/README.md, examples/go/README.md, examples/django/README.md]
       - Fields and people: [docs/use/schema.md, docs/use/protection.md, docs/use/sealed.md, docs/use/search.md, docs/use/import-export.md,
@@ -36,21 +36,14 @@ nav:
   - Govern:
       - Access: [docs/govern/access.md, docs/govern/workloads.md, docs/govern/budgets.md, docs/govern/breach.md]
       - Personal data: [docs/govern/retention.md, docs/govern/rights.md, docs/govern/scheduled-erasure.md]
-      - Audit: [docs/govern/audit.md, docs/govern/audit-actors.md, docs/govern/audit-by-caller.md, docs/govern/audit-gaps.md,
-          docs/govern/audit-verify.md, docs/govern/audit-accept-loss.md, docs/govern/audit-removed-nodes.md, docs/govern/audit-disk.md,
-          docs/govern/audit-forward.md, docs/govern/canaries.md]
+      - Audit: [docs/govern/audit.md, docs/govern/audit-verify.md, docs/govern/audit-disk.md]
   - Operate:
       - Set up: [docs/operate/three-machines.md, docs/operate/production.md, docs/operate/containers.md, docs/operate/kubernetes.md,
           docs/operate/gateway.md, docs/operate/haproxy.md, docs/operate/tls.md]
       - Run: [docs/operate/routine.md, docs/operate/console.md, docs/operate/keys.md, docs/operate/monitoring.md, docs/operate/alerts.md,
           docs/operate/upgrade.md, docs/operate/replace.md]
-      - Back up: [docs/operate/backups.md, docs/operate/backups-schedule.md, docs/operate/backups-nightly.md, docs/operate/backups-s3.md,
-          docs/operate/backups-audit-logs.md, docs/operate/backups-check.md, docs/operate/backups-restore.md,
-          docs/operate/backups-other-restores.md, docs/operate/backups-delete.md, docs/operate/backups-disk.md, docs/operate/copy-folder.md,
-          docs/operate/erased-data.md]
-      - Recover: [docs/operate/recovery.md, docs/operate/recovery-disk.md, docs/operate/recovery-shard.md, docs/operate/recovery-two-machines.md,
-          docs/operate/recovery-all-machines.md, docs/operate/recovery-memory-only.md, docs/operate/recovery-old-folders.md,
-          docs/operate/recovery-damaged-log.md, docs/operate/recovery-old-logs.md, docs/operate/accept-loss.md, docs/operate/undo.md]
+      - Back up: [docs/operate/backups.md, docs/operate/backups-s3.md, docs/operate/backups-audit-logs.md, docs/operate/backups-delete.md]
+      - Recover: [docs/operate/recovery.md, docs/operate/recovery-old-logs.md, docs/operate/undo.md]
   - Reference: [docs/reference/commands.md, docs/reference/configuration.md, docs/reference/health.md, docs/reference/metrics.md,
       docs/reference/limits.md, docs/reference/sizing.md, docs/reference/client-rules.md, docs/reference/audit-log.md,
       docs/reference/backup-rules.md, docs/reference/recovery-rules.md, docs/reference/older-data.md,

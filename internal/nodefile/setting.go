@@ -110,7 +110,7 @@ func processSettings(f *File) []setting {
 		{key: "audit.keep", value: number(&f.Audit.Keep, 1, 1_000_000),
 			doc: "How many renamed files the node keeps. It deletes older ones. Needs `audit.max_size`. Default: all."},
 		{key: "audit.stdout", value: boolean(&f.Audit.Stdout), defaultText: "false",
-			doc: "With `true`, the node also [copies each line](../govern/audit-forward.md#forward-the-log-to-a-central-log-service) to standard output, even with `--quiet`. It drops lines from that copy rather than delay an answer."},
+			doc: "With `true`, the node also [copies each line](../govern/audit-disk.md#forward-the-log-to-a-central-log-service) to standard output, even with `--quiet`. It drops lines from that copy rather than delay an answer."},
 		{key: "audit.on_failure", value: choice(&f.Audit.OnFailure, "deny", "count"), defaultText: "deny",
 			doc: "What happens to a request if its line can't be written: `deny` refuses it, `count` answers it and counts the missing line."},
 

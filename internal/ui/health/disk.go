@@ -15,7 +15,7 @@ func (c *Cluster) DiskFailed(name string) bool {
 }
 
 func lastCopyAdvice(name string) string {
-	return "keep " + name + " running, because its memory may hold the last copy; run `cloakroom backup save FILE` with its own --addr and a file on another disk, and then see docs/operate/recovery-disk.md"
+	return "keep " + name + " running, because its memory may hold the last copy; run `cloakroom backup save FILE` with its own --addr and a file on another disk, and then see docs/operate/recovery.md#a-disk-has-failed"
 }
 
 // judgeDisks reports the failed disks, and removes from r the other findings that those failures have caused.
@@ -35,7 +35,7 @@ func (c *Cluster) judgeDisks(r *Report) {
 			r.addFinding(healthcode.DiskFailed, n.Name, n.Warnings[0].Text, lastCopyAdvice(n.Name))
 		} else {
 			r.addFinding(healthcode.DiskFailed, n.Name, n.Warnings[0].Text,
-				"the other nodes have all data but its audit log; repair the disk, or replace the node as docs/operate/recovery-disk.md says")
+				"the other nodes have all data but its audit log; repair the disk, or replace the node as docs/operate/recovery.md#a-disk-has-failed says")
 		}
 	}
 }
