@@ -76,3 +76,10 @@ func TestTheFunctionsForKubernetesOnBadDays(t *testing.T) {
 		}
 	}
 }
+
+// The command here is a builtin, so ck stops its background job just after the fork.
+func TestAQuickCommandThroughForwardedPortsPrintsNothingElse(t *testing.T) {
+	if got := runFunctions(t, "cloakroom() { :; }; for _ in {1..20}; do ck 0 status; done"); got != "0" {
+		t.Errorf("got %q, want only the exit code 0", got)
+	}
+}

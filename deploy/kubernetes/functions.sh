@@ -57,7 +57,6 @@ ck() (
   pod=$(pod_name "$1")
   exec 3< <(forward "$pod" :8200 :8201)
   started=("$!")
-  trap 'kill "${started[@]}" 2>/dev/null || true' EXIT
   ports=()
   while ((${#ports[@]} < 2)); do
     read -r line <&3 || exit 3
@@ -69,6 +68,8 @@ ck() (
   done
   keep_forwarding "$pod" "${ports[0]}:8200" "${ports[1]}:8201" <&3 >/dev/null 2>&1 &
   started=("$!" "${started[@]}")
+  # Set the trap after the last job has started. A job that is killed just after its fork would run the trap too.
+  trap 'kill "${started[@]}" 2>/dev/null || true' EXIT
   export CLOAKROOM_ADDR=https://localhost:${ports[0]} CLOAKROOM_OPERATOR_ADDR=localhost:${ports[1]}
   if [[ " $* " != *' --fingerprint'* ]]; then # otherwise the caller says whom to trust
     export CLOAKROOM_CACERT=ca.pem
