@@ -76,7 +76,7 @@ func PeerTLS(host string, peer func(node, cluster string) error) *tls.Config {
 func verifyPeer(host string, peer func(node, cluster string) error) func(tls.ConnectionState) error {
 	return func(state tls.ConnectionState) error {
 		leaf := state.PeerCertificates[0] // TLS 1.3: a server has one
-		cluster, claimed, misdated := "", "", error(nil)
+		cluster, misdatedCA, misdated := "", "", error(nil)
 		for _, root := range state.PeerCertificates[1:] {
 			if !root.IsCA || leaf.VerifyHostname(host) != nil {
 				continue
@@ -84,11 +84,11 @@ func verifyPeer(host string, peer func(node, cluster string) error) func(tls.Con
 			if err := verifyBy(leaf, root); err == nil {
 				cluster = Fingerprint(root)
 			} else if dates.Refused(err) != nil && leaf.CheckSignatureFrom(root) == nil {
-				misdated, claimed = err, Fingerprint(root)
+				misdated, misdatedCA = err, Fingerprint(root)
 			}
 		}
 		err := peer(Fingerprint(leaf), cluster)
-		if pin, is := errors.AsType[*FingerprintError](err); is && misdated != nil && (pin.Want == "" || pin.Want == claimed) {
+		if pin, is := errors.AsType[*FingerprintError](err); is && misdated != nil && (pin.Want == "" || pin.Want == misdatedCA) {
 			return fmt.Errorf("%w: %w", err, misdated) // a wrong clock must not look like an impostor
 		}
 		return err

@@ -18,7 +18,7 @@ import (
 )
 
 // writer sends commands to the leader of their shard. For the shards that this node leads, it
-// claims memory, batches commands into log entries, and advances shard time.
+// acquires memory, batches commands into log entries, and advances shard time.
 type writer struct {
 	local   *local.Node
 	groups  *groups.Table
@@ -31,7 +31,7 @@ type writer struct {
 	// The pool is allocated separately, because the runtime keeps a pool, and so the struct that
 	// contains it, alive for two garbage collections.
 	proposals *sync.Pool
-	claimed   atomic.Int64 // record memory that the commands in flight may need
+	acquired  atomic.Int64 // record memory that the commands in flight may need
 
 	skewed atomic.Bool  // clocks disagree in a shard that this node leads
 	agreed atomic.Int64 // the time on which the nodes' clocks agree, in Unix milliseconds
@@ -109,21 +109,21 @@ func (e *proposeRequest) RunRemote(ctx context.Context, node string) (string, er
 	return e.writer.proposeRemote(ctx, node, e.s, e.p)
 }
 
-// proposeLocal claims memory for p and proposes it to the local replica.
+// proposeLocal acquires memory for p and proposes it to the local replica.
 func (w *writer) proposeLocal(ctx context.Context, s *groups.Shard, p *proposal) (err error) {
 	if w.groups.DiskFault() != nil { // writing to a deleted log file would succeed, but not be durable
 		return fmt.Errorf("the leader's disk has failed: %w", local.ErrNotLeader)
 	}
 	p.reset()
-	p.claim, err = w.claim(s, p.growth())
+	p.memory, err = w.acquireMemory(s, p.growth())
 	if err != nil {
-		p.claim, err = w.claimWhenFull(s, p, err)
+		p.memory, err = w.acquireWhenFull(s, p, err)
 	}
 	if err != nil {
 		return err
 	}
 	if list := p.asReservations(); list != nil {
-		p.claim.release() // it has shown that the write will find room
+		p.memory.release() // it has shown that the write will find room
 		return w.reserve(s, p, list)
 	}
 	b := w.batchers[s.ShardID]
@@ -219,26 +219,26 @@ func (w *writer) servePropose(ctx context.Context, body []byte) ([]byte, error) 
 var errDisksFull = fmt.Errorf("the disks of too many nodes that hold the shard are nearly full: %w",
 	cloakroom.ErrMemoryFull)
 
-// claim reserves memory for commands that may grow s, which this node leads, by bytes. It returns
+// acquireMemory sets memory aside for commands that may grow s, which this node leads, by bytes. It returns
 // nil if bytes is 0. It returns [cloakroom.ErrMemoryFull] if the commands would use the memory
 // reserve of a voter, or if too many of the shard's disks are nearly full.
-func (w *writer) claim(s *groups.Shard, bytes int64) (*claim, error) {
+func (w *writer) acquireMemory(s *groups.Shard, bytes int64) (*heldMemory, error) {
 	if bytes == 0 {
 		return nil, nil
 	}
 	if w.tracker.DisksFull(s) {
 		return nil, errDisksFull
 	}
-	return w.claimMemory(s, bytes, w.tracker.Reserve)
+	return w.acquireAboveReserve(s, bytes, w.tracker.Reserve)
 }
 
-// claimMemory is claim without the check of the disks. reserve returns how much of a node's
+// acquireAboveReserve is acquireMemory without the check of the disks. reserve returns how much of a node's
 // memory limit must stay free.
-func (w *writer) claimMemory(s *groups.Shard, bytes int64, reserve func(limit int64) int64) (*claim, error) {
+func (w *writer) acquireAboveReserve(s *groups.Shard, bytes int64, reserve func(limit int64) int64) (*heldMemory, error) {
 	free, limit := w.local.Config.RecordMemory()
 	granted := w.tracker.Granted.Add(bytes)
-	claimed := w.claimed.Add(bytes)
-	now := network.Usage{Granted: granted, Free: free - claimed}
+	acquired := w.acquired.Add(bytes)
+	now := network.Usage{Granted: granted, Free: free - acquired}
 	full := "" // the name of a node that lacks the memory
 	if limit > 0 && now.Free < reserve(limit) {
 		full = w.local.Name
@@ -246,11 +246,11 @@ func (w *writer) claimMemory(s *groups.Shard, bytes int64, reserve func(limit in
 		full = w.tracker.FullVoter(s, now, reserve)
 	}
 	if full != "" {
-		w.claimed.Add(-bytes)
+		w.acquired.Add(-bytes)
 		w.tracker.Granted.Add(-bytes)
 		return nil, fmt.Errorf("%w on %s", cloakroom.ErrMemoryFull, full)
 	}
-	return &claim{total: &w.claimed, bytes: bytes}, nil
+	return &heldMemory{total: &w.acquired, bytes: bytes}, nil
 }
 
 // getProposal returns an empty proposal from the pool, so that a single deposit allocates little
@@ -292,7 +292,7 @@ func (w *writer) putProposal(p *proposal) {
 	}
 	// The pool must not keep these alive.
 	p.results = nil
-	p.claim = nil
+	p.memory = nil
 	p.onDone = nil
 	if cap(p.items) <= cloakroom.MaxEntryBytes {
 		w.proposals.Put(p)

@@ -34,14 +34,14 @@ type batcher struct {
 	reservations reservations
 }
 
-// propose queues p and waits for its results. Either propose or the batcher releases p's reserved memory.
+// propose queues p and waits for its results. Either propose or the batcher releases p.memory.
 func (b *batcher) propose(ctx context.Context, p *proposal) error {
 	if err := ctx.Err(); err != nil {
-		p.claim.release()
+		p.memory.release()
 		return fmt.Errorf("%w: %w", cloakroom.ErrOverloaded, err)
 	}
 	if err := b.queue.push(p); err != nil {
-		p.claim.release()
+		p.memory.release()
 		return err
 	}
 	select {
@@ -50,7 +50,7 @@ func (b *batcher) propose(ctx context.Context, p *proposal) error {
 	case <-ctx.Done():
 	}
 	if b.queue.withdraw(p) {
-		p.claim.release()
+		p.memory.release()
 		return fmt.Errorf("%w: not proposed in time: %w", cloakroom.ErrOverloaded, ctx.Err())
 	}
 	p.abandoned = true // the batcher still owns p

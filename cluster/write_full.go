@@ -14,10 +14,10 @@ import (
 // headerGrowth is how many bytes the dates in a record's header can add when the same value is written again.
 const headerGrowth = 8
 
-// claimWhenFull reconsiders a proposal that [writer.claim] has refused for lack of memory or disk, with the error
-// refusal. A proposal that stores no record needs no reservation. One that makes no subject larger, such as a login,
+// acquireWhenFull reconsiders a proposal that [writer.acquireMemory] has refused for lack of memory or disk, with the error
+// refusal. A proposal that stores no record needs no memory. One that makes no subject larger, such as a login,
 // may use half of the space that is otherwise kept free.
-func (w *writer) claimWhenFull(s *groups.Shard, p *proposal, refusal error) (*claim, error) {
+func (w *writer) acquireWhenFull(s *groups.Shard, p *proposal, refusal error) (*heldMemory, error) {
 	stores, grows := w.effect(s, p)
 	switch {
 	case !stores:
@@ -28,7 +28,7 @@ func (w *writer) claimWhenFull(s *groups.Shard, p *proposal, refusal error) (*cl
 		return nil, refusal
 	}
 	halfReserve := func(limit int64) int64 { return w.tracker.Reserve(limit) / 2 }
-	return w.claimMemory(s, p.growth(), halfReserve)
+	return w.acquireAboveReserve(s, p.growth(), halfReserve)
 }
 
 // effect reports whether a proposal stores any record, and whether it would make a subject
@@ -74,5 +74,5 @@ func (c *Cluster) MemoryRefusal() error { return c.net.Tracker.MemoryRefusal() }
 // HasFreeMemory reports whether that much more record memory can be used without touching the reserve.
 func (c *Cluster) HasFreeMemory(bytes int) bool {
 	free, limit := c.local.Config.RecordMemory()
-	return limit == 0 || free-c.writer.claimed.Load()-int64(bytes) >= c.net.Tracker.Reserve(limit)
+	return limit == 0 || free-c.writer.acquired.Load()-int64(bytes) >= c.net.Tracker.Reserve(limit)
 }

@@ -27,13 +27,13 @@ type proposal struct {
 	done    chan struct{} // capacity 1; finish sends on it
 	onDone  func()        // if set, no caller waits, and finish calls it instead
 
-	claim     *claim // reserved record memory, or nil
-	abandoned bool   // the caller gave up while the batcher had it, so it must not be reused
+	memory    *heldMemory // or nil
+	abandoned bool        // the caller gave up while the batcher had it, so it must not be reused
 }
 
-// finish releases p's reserved memory and signals that its results or its error are complete.
+// finish releases p.memory and signals that its results or its error are complete.
 func (p *proposal) finish() {
-	p.claim.release()
+	p.memory.release()
 	if p.onDone != nil {
 		p.onDone()
 		return
@@ -46,7 +46,7 @@ func (p *proposal) reset() {
 	p.taken = 0
 	p.index = 0
 	p.err = nil
-	p.claim = nil
+	p.memory = nil
 	p.results = p.results[:0]
 }
 
@@ -269,16 +269,16 @@ func (q *queue) size() int {
 	return q.bytes
 }
 
-// claim is record memory that is reserved for commands in flight. Config.RecordMemory counts
+// heldMemory is record memory that is set aside for commands in flight. Config.RecordMemory counts
 // commands only once they are applied, and many can be in flight.
-type claim struct {
-	total *atomic.Int64 // bytes reserved by all claims together
+type heldMemory struct {
+	total *atomic.Int64 // bytes that all commands in flight hold together
 	bytes int64
 }
 
-// release ends the reservation. c may be nil.
-func (c *claim) release() {
-	if c != nil {
-		c.total.Add(-c.bytes)
+// release gives the memory back. m may be nil.
+func (m *heldMemory) release() {
+	if m != nil {
+		m.total.Add(-m.bytes)
 	}
 }

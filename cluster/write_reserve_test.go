@@ -399,7 +399,7 @@ func TestAFullNodeRefusesAReservation(t *testing.T) {
 	}
 	r.free.Store(100 << 20)
 	results, _, err := r.Propose(t.Context(), 0, []command.Command{reserve(reservation(1, 2))})
-	if err != nil || results[0].Code != command.Done || r.writer.claimed.Load() != 0 {
-		t.Errorf("with free memory: %v, %v, and %d bytes stay claimed", results, err, r.writer.claimed.Load())
+	if err != nil || results[0].Code != command.Done || r.writer.acquired.Load() != 0 {
+		t.Errorf("with free memory: %v, %v, and %d bytes stay held", results, err, r.writer.acquired.Load())
 	}
 }

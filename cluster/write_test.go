@@ -245,8 +245,8 @@ func TestDepositsInFlightCountAgainstFreeMemory(t *testing.T) {
 	if _, _, err := r.Propose(t.Context(), 0, []command.Command{put(4, 10)}); !errors.Is(err, cloakroom.ErrUnavailable) {
 		t.Errorf("unsealed: got %v", err)
 	}
-	if n := r.writer.claimed.Load(); n != 0 {
-		t.Errorf("%d bytes are still claimed", n)
+	if n := r.writer.acquired.Load(); n != 0 {
+		t.Errorf("%d bytes are still held", n)
 	}
 }
 

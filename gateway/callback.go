@@ -146,7 +146,7 @@ func (s *Server) findPerson(ctx context.Context, app *Application, a *attempt, s
 		}
 		return known, err
 	}
-	// A separate call stores the claims, because this call never updates a person, and would fail if one claim were invalid.
+	// A separate call stores the JWT claims, because this call never updates a person, and would fail if one claim were invalid.
 	return writer.FindOrCreate(ctx, source, client.Subject{Domain: app.Domain, Fields: client.Fields{signInField: first.value()}})
 }
 

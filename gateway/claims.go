@@ -15,7 +15,7 @@ import (
 	"cloakroom/internal/fieldtype"
 )
 
-// claims are what a provider says about a person. Any of them can be missing or have any type.
+// claims are the JWT claims in which a provider describes a person. Any of them can be missing or have any type.
 type claims map[string]any
 
 // UnmarshalJSON keeps the digits of numbers, because a float64 would merge two large ids.

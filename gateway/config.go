@@ -63,7 +63,7 @@ type Provider struct {
 	} `key:"admit"`
 	SubjectClaim string            `key:"subject_claim"`
 	GroupsClaim  string            `key:"groups_claim"`
-	Fields       map[string]string `key:"fields"` // the claim of each field
+	Fields       map[string]string `key:"fields"` // the JWT claim of each field
 
 	// Each of these is "true", "false" or empty.
 	AssumeVerified  string `key:"assume_email_verified"`

@@ -2,7 +2,7 @@
 //
 // To applications, a [Server] is an OpenID Connect provider that hands out markers. To the real providers it is a client,
 // and to the cluster an ordinary caller. It stores nothing but its keys and tokens, so any gateway can answer any request.
-// It never logs a claim or a value. DESIGN.md has the reasons.
+// It never logs a JWT claim or a value. DESIGN.md has the reasons.
 package gateway
 
 import (

@@ -16,7 +16,7 @@ func jwtOfMachine(key *jwttest.Key, audience, app, machine string) string {
 		jwttest.Iss, audience, app, machine, time.Now().Add(3*time.Hour).Unix()))
 }
 
-func TestAServiceMovesToAClaimThatAllItsMachinesShare(t *testing.T) {
+func TestAServiceMovesToAJWTClaimThatAllItsMachinesShare(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var wall clock
 		h, key := mustStart(t, withOperators, withShop, withClock(&wall)), jwttest.NewKey("1")
@@ -54,7 +54,7 @@ func TestAServiceMovesToAClaimThatAllItsMachinesShare(t *testing.T) {
 	})
 }
 
-func TestAnAudienceAndAClaimOutlastARestore(t *testing.T) {
+func TestAnAudienceAndAJWTClaimOutlastARestore(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		key := jwttest.NewKey("1")
 		p := platformWith("fly", key)

@@ -73,7 +73,7 @@ const callerPause = 500 * time.Millisecond
 
 // Close waits for requests in flight, stops every component and wipes all memory.
 func (n *Node) Close() error {
-	if !n.ending.claim() {
+	if !n.ending.acquire() {
 		return nil
 	}
 	faults := []error{n.Shut(), n.closeOperatorServer(operatorTimeout)}
@@ -91,7 +91,7 @@ func (n *Node) Close() error {
 // Kill stops the node as a crash would: it answers no request in flight, tells no other node and
 // finishes no queued work. Unlike a crash, it wipes all memory before it returns.
 func (n *Node) Kill() error {
-	if !n.ending.claim() {
+	if !n.ending.acquire() {
 		return nil
 	}
 	return n.kill()

@@ -44,7 +44,7 @@ func TestAMovedNodeNeedsAnOperatorAndACustodian(t *testing.T) {
 		e.waitSettled()
 		moved := map[string]string{"n2": freePort(t)}
 		c = e.restart(c, func(cfg *node.Config) { cfg.Network, cfg.Moved = &node.Network{Listen: moved["n2"]}, moved })
-		c.waitRefused("If you moved it") // the node's own claim that it moved is not enough
+		c.waitRefused("If you moved it") // the node's own report that it moved is not enough
 		e.node.SetMoved(moved)
 		third.node.SetMoved(moved)
 		c = e.restart(c)

@@ -29,7 +29,7 @@ import (
 )
 
 // openStolenPort opens a cluster port with the TLS key and certificate of a copied folder. The port
-// claims to be that incarnation of the node, and has only fake keys.
+// pretends to be that incarnation of the node, and has only fake keys.
 func openStolenPort(t *testing.T, of *node.Node, name, folder, incarnation string, welcome func(context.Context, peer.AnonymousCaller, []byte) []byte) *peer.Port {
 	t.Helper()
 	return openPortWith(t, of, name, folder, incarnation, welcome, peertest.Keys("made up").Prove)

@@ -25,9 +25,9 @@ const (
 	bySeal
 )
 
-// claim is called by the node's owner, and reports whether it must stop the node. If an order to seal came first, claim waits
+// acquire is called by the node's owner, and reports whether it must stop the node. If an order to seal came first, acquire waits
 // until that has stopped the node, and returns false.
-func (e *ending) claim() bool {
+func (e *ending) acquire() bool {
 	if e.by.CompareAndSwap(0, byOwner) || e.by.Load() == byOwner {
 		return true
 	}

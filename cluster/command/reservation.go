@@ -6,7 +6,7 @@ import (
 	"cloakroom"
 )
 
-// Reservation is a writer's claim on a unique value, kept in the shard of the writer's subject. The
+// Reservation keeps a unique value for a writer, in the shard of the writer's subject. The
 // shard stores it as a forward whose record is ID. Since cluster level 2.
 type Reservation struct {
 	Token cloakroom.RecordToken `json:"token"` // a keyed hash of field and value

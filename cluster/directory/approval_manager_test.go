@@ -65,7 +65,7 @@ type game struct {
 	random *rand.Rand
 	now    int64
 	log    []string
-	gains  map[string]int // by the kind of approval, and through an audience or a claim
+	gains  map[string]int // by the kind of approval, and through an audience or a JWT claim
 
 	recent    []*View // those that a node may still have
 	backups   []*View
@@ -78,7 +78,7 @@ type game struct {
 }
 
 const (
-	his    = "his" // as a platform's key, the address of its keys, the audience of a service of his, and a claim that he can choose
+	his    = "his" // as a platform's key, the address of its keys, the audience of a service of his, and a JWT claim that he can choose
 	theirs = "theirs"
 )
 
@@ -279,7 +279,7 @@ func (g *game) chooseAudienceAndClaim() string {
 	return g.try(s)
 }
 
-// removeAndSetAgain tries to change the claim of a platform that has principals.
+// removeAndSetAgain tries to change the JWT claim of a platform that has principals.
 func (g *game) removeAndSetAgain() string {
 	if fault := g.check("remove k8s", &Command{RemovePlatform: &RemovePlatform{Name: "k8s", By: "access-1"}}); fault != "" {
 		return fault

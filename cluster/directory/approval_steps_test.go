@@ -80,7 +80,7 @@ func (g *game) setPlatform(owner string, fetched bool) step {
 	return g.setPlatformWith(owner, fetched, "", "")
 }
 
-// setPlatformWith also names an audience and a claim. "" keeps the present one.
+// setPlatformWith also names an audience and a JWT claim. "" keeps the present one.
 func (g *game) setPlatformWith(owner string, fetched bool, audience, claim string) step {
 	p := Platform{Name: "k8s", Iss: "iss", Keys: []PlatformKey{{PKIX: owner}}, Audience: audience, Claim: claim}
 	if fetched {

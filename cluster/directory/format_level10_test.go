@@ -9,7 +9,7 @@ import (
 )
 
 // Release 0.12.0 wrote the golden file, of a memory-only cluster that was restored twice.
-func TestASnapshotOfLevel10KeepsTheLoaderTheClaimAndTheRestores(t *testing.T) {
+func TestASnapshotOfLevel10KeepsTheLoaderTheJWTClaimAndTheRestores(t *testing.T) {
 	const path = "testdata/snapshot-2-level-10-memory-only.golden"
 	l := &feeder{Machine: New(), t: t}
 	first := initCommand(1)

@@ -29,7 +29,7 @@ type Platform struct {
 
 	// Since cluster level 10. In a view, "" is the default. In [PutPlatform], it keeps the present value.
 	Audience string `json:"audience,omitempty"` // what a JWT must have in aud
-	Claim    string `json:"claim,omitempty"`    // the claim that identifies a workload
+	Claim    string `json:"claim,omitempty"`    // the JWT claim that identifies a workload
 }
 
 // PlatformKey is a public key that verifies JWTs.
@@ -42,7 +42,7 @@ type PlatformKey struct {
 type PutPlatform struct {
 	Platform Platform `json:"platform"`
 	By       string   `json:"by"`
-	// At comes with a claim, and is the Unix second at which the bindings are counted. It needs cluster level 10.
+	// At comes with a JWT claim, and is the Unix second at which the bindings are counted. It needs cluster level 10.
 	At int64 `json:"at,omitzero"`
 }
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// DefaultClaim identifies a workload, unless its platform names another claim.
+// DefaultClaim identifies a workload, unless its platform names another JWT claim.
 const DefaultClaim = "sub"
 
 // AudienceOf returns the value that a JWT of p must have in aud.
@@ -17,10 +17,10 @@ func (v *View) AudienceOf(p *Platform) string {
 	return p.Audience
 }
 
-// WorkloadClaim returns the name of the claim that identifies a workload of p.
+// WorkloadClaim returns the name of the JWT claim that identifies a workload of p.
 func (p *Platform) WorkloadClaim() string { return cmp.Or(p.Claim, DefaultClaim) }
 
-// LastEntry returns the entry of a platform. For one that is missing, it has the audience and the claim on which its
+// LastEntry returns the entry of a platform. For one that is missing, it has the audience and the JWT claim on which its
 // bindings rely, so that removing a platform and setting it again changes neither.
 func (v *View) LastEntry(name string) *Platform {
 	if p := v.Platform(name); p != nil {
@@ -41,7 +41,7 @@ func storedChoice(named, present, standard string) string {
 	return cmp.Or(named, present)
 }
 
-// checkClaimChange refuses another claim while principals are bound, because their bindings would then name
+// checkClaimChange refuses another JWT claim while principals are bound, because their bindings would then name
 // other workloads.
 func (v *View) checkClaimChange(cmd *PutPlatform) Result {
 	name := cmd.Platform.Name

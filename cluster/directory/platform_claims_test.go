@@ -27,13 +27,13 @@ func (g *game) removeK8s() {
 	g.want(Done, &Command{RemovePlatform: &RemovePlatform{Name: "k8s", By: "access-1"}})
 }
 
-func TestAnAudienceAndAClaimNeedLevel10(t *testing.T) {
+func TestAnAudienceAndAJWTClaimNeedLevel10(t *testing.T) {
 	g := emptyGame(t, 9, 1)
 	g.wantStep(Invalid, g.choose("api://a", ""))
 	g.wantStep(Invalid, g.choose("", "app"))
 }
 
-func TestAnAudienceAndAClaimStayUntilACommandNamesOthers(t *testing.T) {
+func TestAnAudienceAndAJWTClaimStayUntilACommandNamesOthers(t *testing.T) {
 	g := emptyGame(t, Level, 1)
 	g.wantStep(Already, g.choose(g.Load().Audience(), DefaultClaim))
 	g.wantStep(Invalid, g.choose("a\n", ""))
@@ -56,7 +56,7 @@ func TestAnAudienceAndAClaimStayUntilACommandNamesOthers(t *testing.T) {
 	g.wantChoices("", "")
 }
 
-func TestAClaimCannotChangeWhilePrincipalsAreBound(t *testing.T) {
+func TestAJWTClaimCannotChangeWhilePrincipalsAreBound(t *testing.T) {
 	g := withServices(t, Level)
 	refused := func(claim string) {
 		t.Helper()
@@ -88,7 +88,7 @@ func TestAClaimCannotChangeWhilePrincipalsAreBound(t *testing.T) {
 	}
 }
 
-func TestAnotherAudienceOrClaimEndsTheApprovalOfABinding(t *testing.T) {
+func TestAnotherAudienceOrJWTClaimEndsTheApprovalOfABinding(t *testing.T) {
 	for _, choice := range [][2]string{{"api://a", ""}, {"", "app"}} {
 		g := withServices(t, Level)
 		g.agree(g.rotate("job", Digest{8}, Workload{}, 0))

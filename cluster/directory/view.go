@@ -24,7 +24,7 @@ type View struct {
 	Approvals  []*Approval  `json:"approvals,omitempty"` // approvals of actions, oldest first; some may have expired
 	Ended      []Ended      `json:"ended,omitempty"`     // why requests and approvals have ended early, oldest first; since level 10
 	Platforms  []Platform   `json:"platforms,omitempty"` // sorted by name
-	// RemovedPlatforms has the name, audience and claim of removed platforms that had principals, unless both
+	// RemovedPlatforms has the name, audience and JWT claim of removed platforms that had principals, unless both
 	// were the default.
 	RemovedPlatforms []Platform `json:"removed_platforms,omitempty"`
 

@@ -15,13 +15,13 @@ import (
 )
 
 // Peer identifies the other end of a connection. Node is proven by its certificate. Incarnation is the
-// incarnation that the node claims. Admitted means that the node has proven that it has the cluster's
+// incarnation that the node reports. Admitted means that the node has proven that it has the cluster's
 // keys, and that Config.Admit accepted its name and incarnation.
 type Peer struct {
 	Node, Incarnation string
 	Admitted          bool
 	Waiting           bool   // the peer has the certificate of a node awaiting admission, and cannot be called
-	Boot              uint64 // its claimed boot number, which grows at each start and while it runs; 0: no data folder
+	Boot              uint64 // its reported boot number, which grows at each start and while it runs; 0: no data folder
 	// Key is the digest of its TLS key; see [KeyOf].
 	Key [32]byte
 	// Bound is a TLS exporter value: both ends of this connection have it, and no other connection does.

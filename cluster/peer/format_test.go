@@ -195,7 +195,7 @@ func TestFrameRefusesWhatDoesNotFit(t *testing.T) {
 func TestAHugeAnnouncedBodyAllocatesLittleUntilItArrives(t *testing.T) {
 	body, err := readBody(strings.NewReader("short"), nil, MaxMessage)
 	if err == nil || cap(body) > 512<<10 {
-		t.Errorf("%d bytes for a claim, %v", cap(body), err)
+		t.Errorf("%d bytes for an announced body, %v", cap(body), err)
 	}
 	long := bytes.Repeat([]byte("0123456789abcdef"), 80_000)
 	if body, err = readBody(bytes.NewReader(long), nil, len(long)); err != nil || !bytes.Equal(body, long) {

@@ -449,11 +449,11 @@ func TestBrokenFramesEndTheConnection(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
 		_, incarnation, _ := r.resolve("a")
-		claim := binary.BigEndian.AppendUint32(nil, minFrame+MaxMessage+1)
+		length := binary.BigEndian.AppendUint32(nil, minFrame+MaxMessage+1)
 		for name, bytes := range map[string][]byte{
 			"garbage":            bytes.Repeat([]byte{0xff}, 64),
 			"an answer":          (&frame{id: 1, kind: reply}).append(nil, nil),
-			"an endless message": append(claim, (&frame{id: 1, kind: request, millis: 1}).append(nil, nil)[4:]...),
+			"an endless message": append(length, (&frame{id: 1, kind: request, millis: 1}).append(nil, nil)[4:]...),
 		} {
 			conn := r.admitted("a", incarnation, "b", "b:1")
 			conn.Write(bytes)

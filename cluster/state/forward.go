@@ -33,7 +33,7 @@ func (m *Machine) forward(c *command.Command) (command.Result, error) {
 	return command.Result{Code: command.Done}, nil
 }
 
-// removeReservations removes a write's claims on unique values ([command.Reservation]), and reports whether any was missing.
+// removeReservations removes a write's reservations of unique values ([command.Reservation]), and reports whether any was missing.
 func (m *Machine) removeReservations(reserved []command.Reservation) (missing bool, err error) {
 	for i := range reserved {
 		c := reserved[i].Command(command.Unforward)

@@ -32,7 +32,7 @@ func TestCorruptionAndFullDiskTestsAlsoPassWithSignedFolders(t *testing.T) {
 }
 
 // An attacker without keys replaces an encrypted entry with an older one, and recomputes all checksums. That is detected, whether the
-// files still claim to be signed or not.
+// files still say that they are signed or not.
 func TestOpenDetectsAnEntryForgedWithoutTheSigningKey(t *testing.T) {
 	signed(t, func(t *testing.T) {
 		fsys := newFS(t)

@@ -22,7 +22,7 @@ type Platform struct {
 
 	// A request that leaves one of these out keeps its present value, and an answer leaves out a default.
 	Audience string `json:"audience,omitempty"` // what a JWT must have in aud; default: [PlatformList.Audience]
-	Claim    string `json:"claim,omitempty"`    // the claim that identifies a workload; default: sub
+	Claim    string `json:"claim,omitempty"`    // the JWT claim that identifies a workload; default: sub
 }
 
 // PlatformResult is the answer to [PlatformsSet].

@@ -46,11 +46,11 @@ const (
 
 // change is one queued command.
 type change struct {
-	data    []byte
-	claimed atomic.Bool // set by the proposer or by a caller that gives up, whichever is first
-	result  directory.Result
-	err     error
-	done    chan struct{}
+	data   []byte
+	taken  atomic.Bool // set by the proposer or by a caller that gives up, whichever is first
+	result directory.Result
+	err    error
+	done   chan struct{}
 }
 
 func (c *change) isDebit() bool { return directory.IsDebit(c.data) }
@@ -85,7 +85,7 @@ func (pr *proposer) run() {
 // takeBatch returns c and the changes that wait behind it, except those whose callers have given up.
 func (pr *proposer) takeBatch(c *change) (batch []*change) {
 	for size := 0; ; c = <-pr.changes {
-		if c.claimed.CompareAndSwap(false, true) {
+		if c.taken.CompareAndSwap(false, true) {
 			batch = append(batch, c)
 			size += len(c.data)
 		}
@@ -189,7 +189,7 @@ func (pr *proposer) propose(ctx context.Context, data []byte) (directory.Result,
 	case <-c.done:
 		return c.result, c.err
 	case <-ctx.Done():
-		if c.claimed.CompareAndSwap(false, true) {
+		if c.taken.CompareAndSwap(false, true) {
 			return directory.Result{}, fmt.Errorf("%w: %w", cloakroom.ErrOverloaded, ctx.Err())
 		}
 		return directory.Result{}, fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, ctx.Err())

@@ -69,7 +69,7 @@ func Report(env *cli.Env, dialer *connect.Dialer, err error) int {
 
 var nothingDone = regexp.MustCompile(`^Nothing was \w+(\. |: |, because )`)
 
-// withoutNothingDone removes a leading "Nothing was done" or the like from a hint. That claim is true
+// withoutNothingDone removes a leading "Nothing was done" or the like from a hint. That statement is true
 // only of a single request.
 func withoutNothingDone(hint string) string {
 	rest := nothingDone.ReplaceAllString(hint, "")

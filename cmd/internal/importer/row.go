@@ -17,7 +17,7 @@ import (
 // fault, if any. A row whose key is in the map is counted as skipped, except in a restore.
 func (imp *Importer) addRow(row *rows.Row, unreadable *rows.Fault, b *batch) *rows.Fault {
 	it := item{line: row.Line, subject: string(row.Subject)}
-	// A bad row claims its key too. Otherwise a later row could get the key, and the next run would
+	// A bad row reserves its key too. Otherwise a later row could get the key, and the next run would
 	// skip the bad row as imported.
 	reason := imp.identify(row, &it)
 	switch {

@@ -154,7 +154,7 @@ func (k *kubelet) create(name string) *instance {
 func (k *kubelet) volume(pod, name string) string {
 	dir, access := k.path(name, pod), "g+rwX"
 	switch at := slices.IndexFunc(k.pod.Volumes, func(v podVolume) bool { return v.Name == name }); {
-	case at < 0: // a claim
+	case at < 0: // a PersistentVolumeClaim
 		must(k.t, os.MkdirAll(dir+"/lost+found", 0o755))
 	case k.pod.Volumes[at].PersistentVolumeClaim != nil:
 		dir = k.path(strings.SplitN(k.pod.Volumes[at].PersistentVolumeClaim.ClaimName, "-", 2)...)

@@ -130,7 +130,7 @@ func auditedPlatform(p *sysapi.Platform) string {
 	return text
 }
 
-// choiceLines tells an approver the audience and the claim of an entry, also if the request only keeps them.
+// choiceLines tells an approver the audience and the JWT claim of an entry, also if the request only keeps them.
 func choiceLines(view *directory.View, p *directory.Platform) string {
 	lines := fmt.Sprintf("\nIts JWTs need the audience %+q.", view.AudienceOf(p))
 	if p.Audience != "" {

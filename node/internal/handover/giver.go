@@ -70,7 +70,7 @@ func (g *Giver) Serve(ctx context.Context, from cluster.Peer, body []byte) ([]by
 		return nil, err
 	}
 	if g.keys.Present() {
-		g.book.NoteClaim(from.Node, req.Address)
+		g.book.NoteAnnouncement(from.Node, req.Address)
 	}
 	ctx, cancel := context.WithTimeout(ctx, giveTimeout)
 	defer cancel()

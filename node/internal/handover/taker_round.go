@@ -21,7 +21,7 @@ type round struct {
 }
 
 // sortRefusals judges the refusals of the addresses that were asked. Only the addresses of members are trusted with a
-// final refusal, because a caller has merely claimed the others.
+// final refusal, because a caller has merely announced the others.
 func sortRefusals(asked, members []string, refusals map[string]*membership.Refusal) (r round) {
 	askForAdmission := 0
 	for _, addr := range asked {

@@ -17,10 +17,10 @@ type AddressBook struct {
 	members *List
 	moved   atomic.Pointer[map[string]string] // see SetMoved
 
-	mu       sync.Mutex // guards the maps, whose keys are node names
-	claims   map[string]claim
-	contacts map[string]contact
-	orders   map[string]moveOrder
+	mu            sync.Mutex // guards the maps, whose keys are node names
+	announcements map[string]announcement
+	contacts      map[string]contact
+	orders        map[string]moveOrder
 }
 
 // SetMoved replaces the configured new addresses of other nodes (cluster.moved), by node name.
@@ -75,11 +75,11 @@ func (b *AddressBook) Others() []string {
 	return b.withMoved(b.node.Folder.Node().Peers)
 }
 
-// Givers lists where to ask for the keys: first the addresses that callers have claimed,
+// Givers lists where to ask for the keys: first the addresses that callers have announced,
 // then the known ones, then the one that this node has left.
 func (b *AddressBook) Givers(known []string) []string {
 	var all []string
-	for _, addr := range slices.Concat(slices.Sorted(maps.Values(b.claimed())), known, []string{b.LeftAddress()}) {
+	for _, addr := range slices.Concat(slices.Sorted(maps.Values(b.announced())), known, []string{b.LeftAddress()}) {
 		if addr != "" && addr != b.node.Cluster.Addr() && !slices.Contains(all, addr) {
 			all = append(all, addr)
 		}

@@ -55,7 +55,7 @@ func (b *AddressBook) Advice() string {
 // A member has moved if it asks for the keys from a new address. If this node has moved itself, a member
 // that it has not heard from may have moved too, to an address that only the operator knows.
 func (b *AddressBook) otherMoves(selfHasMoved bool) (facts, args []string) {
-	claimed := b.claimed()
+	announced := b.announced()
 	for _, info := range b.members.Known() {
 		if info.Name == b.node.Name || !info.Joined() {
 			continue
@@ -68,7 +68,7 @@ func (b *AddressBook) otherMoves(selfHasMoved bool) (facts, args []string) {
 			}
 			continue
 		}
-		heardFrom := claimed[info.Name] != "" || b.hasContact(info.Name)
+		heardFrom := announced[info.Name] != "" || b.hasContact(info.Name)
 		if selfHasMoved && !heardFrom {
 			triedAt := cmp.Or(b.orderFor(&info).Address, info.Address)
 			facts = append(facts, fmt.Sprintf("%s is not found at %s", info.Name, triedAt))
@@ -81,7 +81,7 @@ func (b *AddressBook) otherMoves(selfHasMoved bool) (facts, args []string) {
 // AsksFrom returns the address from which a silent node asks for the keys. It returns "" if that address
 // is the registered one, or is already agreed or known.
 func (b *AddressBook) AsksFrom(info *directory.NodeInfo) string {
-	now := b.claimed()[info.Name]
+	now := b.announced()[info.Name]
 	if now == info.Address || !info.Joined() || b.node.Cluster.Alive(info.Name) || b.Agreed(info, now) || now == b.FoundAt(info.Name) {
 		return ""
 	}

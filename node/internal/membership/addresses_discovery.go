@@ -18,18 +18,18 @@ import (
 // findInterval is how often a node with the keys looks for silent nodes.
 const findInterval = 2 * time.Second
 
-// claim is an address that a caller has given as its own. The caller has proven only a node's TLS key.
-type claim struct {
+// announcement is an address that a caller has given as its own. The caller has proven only a node's TLS key.
+type announcement struct {
 	address string
-	at      time.Duration // uptime at which the claim was made
+	at      time.Duration // uptime at which the announcement was made
 }
 
-// claimTTL is how long a claim is valid. The claiming node repeats it, but may first wait for many
+// announcementTTL is how long an announcement is valid. The node repeats it, but may first wait for many
 // dead addresses.
-const claimTTL = time.Minute
+const announcementTTL = time.Minute
 
-// maxClaims bounds the claims that are remembered. Only a node with a certificate can make one.
-const maxClaims = 1 << 10
+// maxAnnouncements bounds the announcements that are remembered. Only a node with a certificate can make one.
+const maxAnnouncements = 1 << 10
 
 // contact holds the addresses reported by a node that has proven that it has the cluster's keys.
 type contact struct {
@@ -187,31 +187,31 @@ func (b *AddressBook) ServeOffer(_ context.Context, from cluster.Peer, body []by
 		return nil, cloakroom.ErrDenied // a removed node must not unseal the cluster
 	}
 	if !b.keys.Present() && !from.Waiting {
-		b.NoteClaim(from.Node, said.Own)
+		b.NoteAnnouncement(from.Node, said.Own)
 	}
 	return nil, nil
 }
 
-// NoteClaim records the address that a node has given as its own.
-func (b *AddressBook) NoteClaim(name, address string) {
+// NoteAnnouncement records the address that a node has given as its own.
+func (b *AddressBook) NoteAnnouncement(name, address string) {
 	if name == b.node.Name || !directory.ValidAddress(address) {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.claims) >= maxClaims {
-		clear(b.claims)
+	if len(b.announcements) >= maxAnnouncements {
+		clear(b.announcements)
 	}
-	b.claims[name] = claim{address: address, at: b.node.Uptime()}
+	b.announcements[name] = announcement{address: address, at: b.node.Uptime()}
 }
 
-// claimed returns the recent claims, by node.
-func (b *AddressBook) claimed() map[string]string {
+// announced returns the recent announcements, by node.
+func (b *AddressBook) announced() map[string]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	recent := map[string]string{}
-	for name, c := range b.claims {
-		if b.node.Uptime()-c.at < claimTTL {
+	for name, c := range b.announcements {
+		if b.node.Uptime()-c.at < announcementTTL {
 			recent[name] = c.address
 		}
 	}

@@ -79,7 +79,7 @@ func (m *Certificates) Issue(info *directory.NodeInfo, spki []byte) (leaf, root 
 // requestOf returns the certificate request for a registered node, limited to what the node has proven.
 // A node that waits for admission gets a client certificate only, so it cannot pose as a server. An admitted
 // node can also be dialled. It gets its registered host names only after it has had the keys, because
-// until then they are its own claim and might be another node's.
+// until then they rest on its own word and might be another node's.
 func requestOf(info *directory.NodeInfo) cert.Request {
 	req := cert.Request{Node: info.Name, Waiting: !info.Joined()}
 	if info.Active() {

@@ -55,7 +55,7 @@ func New(cfg Config) (c Components, err error) {
 	}
 	c.List = &List{node: cfg.Node, keys: cfg.Keys}
 	c.Book = &AddressBook{node: cfg.Node, keys: cfg.Keys, members: c.List,
-		claims: map[string]claim{}, contacts: map[string]contact{}, orders: map[string]moveOrder{}}
+		announcements: map[string]announcement{}, contacts: map[string]contact{}, orders: map[string]moveOrder{}}
 	c.Book.SetMoved(cfg.Moved)
 	c.Certs = &Certificates{cfg: cfg, node: cfg.Node, keys: cfg.Keys, members: c.List, book: c.Book}
 	c.Clocks = &ClockReader{node: cfg.Node, book: c.Book, certs: c.Certs}

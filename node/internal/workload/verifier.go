@@ -30,7 +30,7 @@ type Identity struct {
 }
 
 // TrustedIn reports whether a view has the platform and the key that have issued the JWT,
-// with the same audience and claim.
+// with the same audience and JWT claim.
 func (id *Identity) TrustedIn(view *directory.View) bool {
 	p := view.Platform(id.Workload.Platform)
 	if p == nil {

@@ -164,7 +164,7 @@ refusing a JWT. You need the action access, operate, custody or audit.`,
 	return env.JSONFlag(c)
 }
 
-// printAudiences prints the cluster's audience, and the platforms that have another audience or claim.
+// printAudiences prints the cluster's audience, and the platforms that have another audience or JWT claim.
 func printAudiences(env *cli.Env, list *client.PlatformList) {
 	fmt.Fprintf(env.Out, "JWTs need the audience %s\n", cli.Printable(list.Audience))
 	for _, p := range list.Platforms {

@@ -28,7 +28,7 @@ func newRestartedLog(t *testing.T, apart time.Duration) *history {
 	return h
 }
 
-// forge rewrites entry 10, adds a line that claims a gap of that length, and goes on with the entry resume.
+// forge rewrites entry 10, adds a line that reports a gap of that length, and goes on with the entry resume.
 func (h *history) forge(action string, gap time.Duration, resume int) {
 	log := h.own()
 	rest := slices.Clone(log.entries[resume-1:])

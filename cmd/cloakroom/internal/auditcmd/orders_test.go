@@ -258,7 +258,7 @@ func TestVerifyReportsEditsOnlyForEditedLogsInRandomHistories(t *testing.T) {
 	}
 }
 
-func TestALogThatReturnsLateDoesNotClaimTheNextNodesHeads(t *testing.T) {
+func TestALogThatReturnsLateDoesNotTakeTheNextNodesHeads(t *testing.T) {
 	h := &history{T: t, Rand: rand.New(rand.NewPCG(0, 0)), dir: t.TempDir(), now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC), logs: []*modelLog{{}}}
 	h.serve()
 	h.report()

@@ -16,7 +16,7 @@ import (
 
 // browserPorts are the browser listeners of a dev process, one for each node.
 //
-// [cluster] calls nodeStarted and nodeDied only for a slot that it has claimed, so calls
+// [cluster] calls nodeStarted and nodeDied only for a slot that it has acquired, so calls
 // for one node never overlap.
 type browserPorts struct {
 	ports []*browserPort // empty without --browser-listen

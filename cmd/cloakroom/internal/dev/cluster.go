@@ -20,7 +20,7 @@ import (
 // memory, ports and membership.
 //
 // It is safe for concurrent use. mu is held only to read or change the slots. Slow work runs
-// without mu, after claim has marked the slot as starting or dying.
+// without mu, after acquire has marked the slot as starting or dying.
 type cluster struct {
 	config func() node.Config // common to all nodes; startNode adds the slot's name and addresses
 	hooks  *hooks
@@ -255,8 +255,8 @@ var errNoNode = cli.Usagef("no such node")
 // errUnsafe means that a kill was refused because a group would lose its majority.
 var errUnsafe = cli.WithCode(cli.ExitNotNow, errors.New("not safe"))
 
-// claim moves a node's slot from the state want to the state then. It fails in any other state.
-func (c *cluster) claim(number int, want, then slotState) (*nodeSlot, error) {
+// acquire moves a node's slot from the state want to the state then. It fails in any other state.
+func (c *cluster) acquire(number int, want, then slotState) (*nodeSlot, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if number < 1 || number > len(c.slots) {
@@ -272,7 +272,7 @@ func (c *cluster) claim(number int, want, then slotState) (*nodeSlot, error) {
 	return s, nil
 }
 
-// release sets the final state of a claimed slot. A dead slot drops its node.
+// release sets the final state of a slot from acquire. A dead slot drops its node.
 func (c *cluster) release(s *nodeSlot, state slotState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -295,7 +295,7 @@ func (c *cluster) kill(number int, force bool) error {
 // beginKill marks a node as dying, or refuses. The caller must call finish, which waits
 // for the handlers of the node.
 func (c *cluster) beginKill(number int, force bool) (finish func() error, err error) {
-	s, err := c.claim(number, alive, dying)
+	s, err := c.acquire(number, alive, dying)
 	if err != nil {
 		return nil, err
 	}
@@ -390,7 +390,7 @@ func abbreviate(groups []string) string {
 // restart starts a new incarnation of a dead node with the same name and addresses, and waits until
 // the cluster is healthy again.
 func (c *cluster) restart(ctx context.Context, number int, progress func(done, of int)) error {
-	s, err := c.claim(number, dead, starting)
+	s, err := c.acquire(number, dead, starting)
 	if err != nil {
 		return err
 	}

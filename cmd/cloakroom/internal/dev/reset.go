@@ -39,7 +39,7 @@ func (c *cluster) reset(ctx context.Context) error {
 	if err := c.kill(1, true); err != nil {
 		return err
 	}
-	s, err := c.claim(1, dead, starting)
+	s, err := c.acquire(1, dead, starting)
 	if err != nil {
 		return err
 	}
