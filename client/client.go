@@ -193,7 +193,7 @@ func (c *Client) exchange(ctx context.Context, to *endpoint, call *call) (*reply
 	limit := c.limit(call)
 	var inUse sync.WaitGroup // counts request bodies; net/http always closes each
 	defer inUse.Wait()
-	attempt, cancel := c.attemptContext(ctx, to, call, limit)
+	attempt, cancel := c.withAttemptTimeout(ctx, to, call, limit)
 	defer cancel() // runs before the wait, and makes net/http close the bodies
 	resp, err := c.open(attempt, to, call, &inUse)
 	if err != nil {

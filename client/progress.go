@@ -19,9 +19,9 @@ type Progress = sysapi.Progress
 // progressEvery is the longest pause between two questions about the progress of a call.
 const progressEvery = 2 * time.Second
 
-// attemptContext returns the context of one attempt, which ends after limit. If the call reports its
+// withAttemptTimeout returns the context of one attempt, which ends after limit. If the call reports its
 // progress, each answer of the node starts that time again.
-func (c *Client) attemptContext(
+func (c *Client) withAttemptTimeout(
 	ctx context.Context, to *endpoint, call *call, limit time.Duration,
 ) (context.Context, context.CancelFunc) {
 	if call.trial != nil {

@@ -40,7 +40,7 @@ func (m *Monitor) checkup(ctx context.Context, answers map[string]*cluster.Check
 		}
 		asked.Go(func() { // bounded by its own timeouts
 			if !n.Answers {
-				m.checkSilent(ctx, &info, n)
+				m.diagnoseSilentNode(ctx, &info, n)
 			}
 			if n.Refusal == "starting" && m.cfg.Cluster.Addr() != "" {
 				n.WaitsFor = m.contactAt(ctx, info.Address, time.Second/2).WaitsFor
@@ -65,8 +65,8 @@ func (m *Monitor) explainNameLag(info *directory.NodeInfo, n *sysapi.NodeCheckup
 	}
 }
 
-// checkSilent adds to n what is known about a node that does not answer as a member.
-func (m *Monitor) checkSilent(ctx context.Context, info *directory.NodeInfo, n *sysapi.NodeCheckup) {
+// diagnoseSilentNode adds to n what is known about a node that does not answer as a member.
+func (m *Monitor) diagnoseSilentNode(ctx context.Context, info *directory.NodeInfo, n *sysapi.NodeCheckup) {
 	_, n.Missed = m.missed.Load(info.Name)
 	if info.Address == "" || m.cfg.Cluster.Addr() == "" {
 		return

@@ -47,7 +47,7 @@ type account struct {
 func newAccount(lim *Limiter, principal string, kind directory.BudgetKind) *account {
 	a := &account{limiter: lim, principal: principal, kind: kind, turn: make(chan struct{}, 1)}
 	a.names.maxBytes = lim.MaxBytes
-	a.names.refill = a.askForRefill
+	a.names.askForRefill = a.askForRefill
 	a.actors.turn = make(chan struct{}, 1)
 	a.actors.waiting = make(chan *waitingDebit)
 	a.counters.Store(new([]*counter))
@@ -230,8 +230,8 @@ func (a *account) report(ctx context.Context) {
 	a.maintainCounters(ctx)
 }
 
-// refill refills the slices for which a request has asked. After a failure, the next request asks again.
-func (a *account) refill(ctx context.Context) {
+// refillSlices refills the slices for which a request has asked. After a failure, the next request asks again.
+func (a *account) refillSlices(ctx context.Context) {
 	if debit, due := a.names.refillDebit(a.limiter.uptime()); due {
 		if _, err := a.sendNames(ctx, &debit); err != nil {
 			awaitRetry(ctx, err)

@@ -12,15 +12,15 @@ import (
 // counter is a node's state for large budgets. The node remembers the people whom it has shown, and the
 // directory knows only their number.
 type counter struct {
-	windows []*window // one for each budget
-	refill  func()    // asks for a debit in the background
-	lease   atomic.Pointer[lease]
-	retryAt atomic.Int64 // uptime before which the directory is not asked again after a refusal
+	windows      []*window // one for each budget
+	askForRefill func()    // does not wait: the debit is sent in the background
+	lease        atomic.Pointer[lease]
+	retryAt      atomic.Int64 // uptime before which the directory is not asked again after a refusal
 
 	mu sync.Mutex
 	slice
-	due    bool // a refill was asked for
-	leased bool // the directory may hold a lease
+	refillDue bool // a refill was asked for
+	leased    bool // the directory may hold a lease
 }
 
 // lease is the directory's permission for this node to report only the number of people shown, and not their hashes.
@@ -37,8 +37,8 @@ type window struct {
 }
 
 // newCounter returns an empty counter. It measures time in steps of a sixtieth of each budget's window.
-func newCounter(budgets []directory.Budget, maxBytes int, refill func()) *counter {
-	c := &counter{refill: refill}
+func newCounter(budgets []directory.Budget, maxBytes int, askForRefill func()) *counter {
+	c := &counter{askForRefill: askForRefill}
 	for _, b := range budgets {
 		c.windows = append(c.windows, &window{seconds: b.Seconds, recent: newRecent(b.Window()/60, maxBytes)})
 	}
@@ -93,9 +93,9 @@ func (c *counter) count(budgets []directory.Budget, people directory.Persons, up
 	}
 	c.left = max(c.left-added, 0)
 	low := c.left < c.refillAt || now >= c.renewAt
-	if low && !c.due {
-		c.due = true
-		c.refill()
+	if low && !c.refillDue {
+		c.refillDue = true
+		c.askForRefill()
 	}
 	return true
 }
@@ -162,7 +162,7 @@ func (c *counter) next(now time.Duration) (directory.Debit, bool) {
 	case l == nil || now >= c.ends:
 		c.endLocked()
 		return c.debit(now, 0), c.leased
-	case c.due:
+	case c.refillDue:
 		return c.debit(now, termOf(l.budgets)), true
 	}
 	return c.debit(now, c.ends-now), true
@@ -194,7 +194,7 @@ func (c *counter) receive(
 ) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.due = false
+	c.refillDue = false
 	switch {
 	case debit.For == 0:
 		c.leased = false

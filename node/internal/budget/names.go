@@ -47,17 +47,17 @@ func (s *slice) low(now time.Duration) bool {
 
 // names is a node's state for the budgets that are charged by hash: the directory knows each person's hash.
 type names struct {
-	maxBytes int
-	refill   func() // asks for a debit in the background
-	paid     atomic.Pointer[paid]
+	maxBytes     int
+	askForRefill func() // does not wait: the debit is sent in the background
+	paid         atomic.Pointer[paid]
 
 	mu sync.Mutex
 	slice
-	spent    directory.Persons // paid from the slice, and not yet confirmed by the directory
-	reserved int               // the most that the directory may have reserved for this node
-	reportAt time.Duration     // uptime before which no report is sent
-	due      bool              // a refill was asked for
-	latest   uint64            // a person of the latest request that found the slice low
+	spent     directory.Persons // paid from the slice, and not yet confirmed by the directory
+	reserved  int               // the most that the directory may have reserved for this node
+	reportAt  time.Duration     // uptime before which no report is sent
+	refillDue bool              // a refill was asked for
+	latest    uint64            // a person of the latest request that found the slice low
 }
 
 // paid holds the people who may be shown without a further debit.
@@ -124,9 +124,9 @@ func (n *names) pay(budgets []directory.Budget, people directory.Persons, uptime
 	n.left -= len(unpaid)
 	if len(people) > 0 && n.low(now) { // hasPaid fails once in each step, so requests for paid people get here too
 		n.latest = people[0]
-		if !n.due {
-			n.due = true
-			n.refill()
+		if !n.refillDue {
+			n.refillDue = true
+			n.askForRefill()
 		}
 	}
 	return true
@@ -150,8 +150,8 @@ func (n *names) debitFor(budgets []directory.Budget, people directory.Persons) d
 func (n *names) refillDebit(now time.Duration) (directory.Debit, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	needed := n.due && n.low(now)
-	n.due = false
+	needed := n.refillDue && n.low(now)
+	n.refillDue = false
 	if !needed {
 		return directory.Debit{}, false
 	}

@@ -62,7 +62,7 @@ func (a *account) startSenderLocked() {
 
 // next adds the new requests to waiting. If none waits, it reports whether a refill is due. Without either, the
 // sender must end.
-func (q *queue) next(waiting []*request) (all []*request, refill bool) {
+func (q *queue) next(waiting []*request) (all []*request, refillDue bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	waiting = append(waiting, q.arrived...)
@@ -70,10 +70,10 @@ func (q *queue) next(waiting []*request) (all []*request, refill bool) {
 	if len(waiting) > 0 {
 		return waiting, false
 	}
-	refill = q.refillDue
+	refillDue = q.refillDue
 	q.refillDue = false
-	q.sending = refill
-	return nil, refill
+	q.sending = refillDue
+	return nil, refillDue
 }
 
 // runSender sends debits until the queue is empty.
@@ -81,13 +81,13 @@ func (a *account) runSender(ctx context.Context) {
 	var waiting []*request
 	for working := true; working; {
 		a.turn <- struct{}{}
-		var refill bool
-		waiting, refill = a.queue.next(waiting)
+		var refillDue bool
+		waiting, refillDue = a.queue.next(waiting)
 		switch {
 		case len(waiting) > 0:
 			waiting = a.serve(ctx, waiting)
-		case refill:
-			a.refill(ctx)
+		case refillDue:
+			a.refillSlices(ctx)
 		default:
 			working = false
 		}
