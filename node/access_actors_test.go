@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
@@ -16,7 +17,7 @@ import (
 func withActorBudget(perActor, total int) func(*node.Config) {
 	return func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "ward", Token: []byte("token-ward"), Grant: directory.Grant{
-			Actions: []directory.Action{directory.Resolve, directory.Read, directory.Deposit, directory.Update, directory.Erase, directory.Rights, directory.SchemaRead},
+			Actions: []actions.Action{actions.Resolve, actions.Read, actions.Deposit, actions.Update, actions.Erase, actions.Rights, actions.SchemaRead},
 			Form:    directory.FormPlain, AllFields: true, AllDomains: true, AllIssuers: true, RequireActor: true,
 			Budgets: []directory.Budget{{People: total, Seconds: 3600}}, ActorBudgets: []directory.Budget{{People: perActor, Seconds: 3600}}}})
 	}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 )
 
@@ -25,7 +26,7 @@ var asReception = []string{"Authorization", "Bearer token-reception"}
 func withReception(people int) func(*node.Config) {
 	return func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "reception", Token: []byte("token-reception"), Grant: directory.Grant{
-			Actions: []directory.Action{directory.Resolve, directory.Read}, Form: directory.FormPlain,
+			Actions: []actions.Action{actions.Resolve, actions.Read}, Form: directory.FormPlain,
 			AllFields: true, AllDomains: true, AllIssuers: true, Budgets: []directory.Budget{{People: people, Seconds: 3600}}}})
 	}
 }

@@ -21,7 +21,7 @@ func withScript(changes, erasures int) func(*node.Config) {
 		withOperators(cfg)
 		cfg.Domains = []string{"shop", "clinic"}
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "script", Token: []byte("token-script"), Grant: directory.Grant{
-			Actions: []directory.Action{actions.Deposit, actions.Update, actions.Erase, actions.Delegate},
+			Actions: []actions.Action{actions.Deposit, actions.Update, actions.Erase, actions.Delegate},
 			Form:    directory.FormPlain, AllFields: true, AllIssuers: true, Domains: node.DomainNumbers(1),
 			ChangeBudgets: []directory.Budget{{People: changes, Seconds: 3600}}, EraseBudgets: []directory.Budget{{People: erasures, Seconds: 3600}}}})
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 )
 
@@ -87,7 +88,7 @@ func TestSingleDomainReportShowsDaysInsteadOfTimes(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			withTwoShops(cfg)
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: "officer", Token: []byte("token-officer"), Grant: directory.Grant{
-				Actions: []directory.Action{directory.Rights, directory.Read}, AllFields: true, Domains: node.DomainNumbers(1), Form: directory.FormPlain}})
+				Actions: []actions.Action{actions.Rights, actions.Read}, AllFields: true, Domains: node.DomainNumbers(1), Form: directory.FormPlain}})
 		})
 		d := h.post("", 201, strings.Replace(upsertBody("s", "shop", "Ada"), `"fields"`, `"ttl":"100h","fields"`, 1))
 		h.callSubject("GET", d, "", "").want(t, 200, "")

@@ -47,7 +47,7 @@ var gateRequests = map[string]struct {
 }
 
 // grantTo adds a principal with a budget of one person. Its token is "token-" and its name.
-func grantTo(cfg *node.Config, name string, list ...directory.Action) {
+func grantTo(cfg *node.Config, name string, list ...actions.Action) {
 	cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: directory.Grant{
 		Actions: list, Form: directory.FormPlain, AllFields: true, AllDomains: true, AllIssuers: true,
 		Budgets: []directory.Budget{{People: 1, Seconds: 3600}}}})

@@ -255,10 +255,10 @@ func TestAnUpdateLeavesTheOtherPartsAlone(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			withOperators(cfg)
 			for name, g := range map[string]directory.Grant{
-				"no-domain":   {Actions: []directory.Action{directory.Custody}},
-				"no-field":    {Actions: []directory.Action{directory.Erase}},
-				"old-purpose": {Actions: []directory.Action{directory.Resolve}, AllFields: true, Purposes: []string{"gone"}},
-				"named-any":   {Actions: []directory.Action{directory.Resolve}, AllFields: true, Purposes: []string{"any"}},
+				"no-domain":   {Actions: []actions.Action{actions.Custody}},
+				"no-field":    {Actions: []actions.Action{actions.Erase}},
+				"old-purpose": {Actions: []actions.Action{actions.Resolve}, AllFields: true, Purposes: []string{"gone"}},
+				"named-any":   {Actions: []actions.Action{actions.Resolve}, AllFields: true, Purposes: []string{"any"}},
 			} {
 				grantTo(cfg, name)
 				g.Form = directory.FormPlain

@@ -80,7 +80,7 @@ func (p *clusterPair) startEmpty(seed uint64, c *clock) {
 // withGuessers adds the callers of the rounds. Each of their actors may read one person.
 func withGuessers(cfg *node.Config) {
 	onePerson := []directory.Budget{{People: 1, Seconds: 3600}}
-	add := func(name string, change func(*directory.Grant), list ...directory.Action) {
+	add := func(name string, change func(*directory.Grant), list ...actions.Action) {
 		grant := directory.Grant{Actions: append(list, actions.Deposit, actions.Resolve), AllFields: true,
 			Domains: node.DomainNumbers(1), Issuers: []string{issuer}, Form: directory.FormPlain, ActorBudgets: onePerson, RequireActor: true}
 		change(&grant)
@@ -90,7 +90,7 @@ func withGuessers(cfg *node.Config) {
 		g.Domains = nil
 		g.AllDomains = true
 	}
-	all := []directory.Action{actions.Update, actions.Read, actions.Erase, actions.Rights, actions.Delegate}
+	all := []actions.Action{actions.Update, actions.Read, actions.Erase, actions.Rights, actions.Delegate}
 	add("writer", func(*directory.Grant) {}, all...)
 	add("limited", func(g *directory.Grant) { g.ChangeBudgets = onePerson }, all...)
 	add("desk", allDomains, actions.Rights)

@@ -262,7 +262,7 @@ func (p *clusterPair) configure(cfg *node.Config) {
 	p.callers = nil
 	for i, people := range []int{0, 0, 1, 3, 6, 12, 25} {
 		grant := directory.Grant{
-			Actions: []directory.Action{actions.Deposit, actions.Update, actions.Resolve, actions.Read, actions.Search, actions.Erase,
+			Actions: []actions.Action{actions.Deposit, actions.Update, actions.Resolve, actions.Read, actions.Search, actions.Erase,
 				actions.Rights, actions.Delegate, actions.Events},
 			AllFields: true, Domains: node.DomainNumbers(1), Issuers: []string{issuer}, Form: directory.FormPlain,
 		}

@@ -11,6 +11,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
@@ -18,10 +19,10 @@ import (
 // withOperators adds the first principals of a cluster that has several operators.
 func withOperators(cfg *node.Config) {
 	cfg.Approvals = true
-	for name, action := range map[string]directory.Action{"access-1": directory.Access, "access-2": directory.Access,
-		"operator": directory.Operate, "custodian-1": directory.Custody} {
+	for name, action := range map[string]actions.Action{"access-1": actions.Access, "access-2": actions.Access,
+		"operator": actions.Operate, "custodian-1": actions.Custody} {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name),
-			Grant: directory.Grant{Actions: []directory.Action{action}, Form: directory.FormMasked}})
+			Grant: directory.Grant{Actions: []actions.Action{action}, Form: directory.FormMasked}})
 	}
 }
 

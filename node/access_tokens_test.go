@@ -56,7 +56,7 @@ func TestATokenLearnsWhatItMayDoAndNothingElse(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withDelayed(0), func(cfg *node.Config) {
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: "desk", Token: []byte("token-desk"), Grant: directory.Grant{
-				Actions: []directory.Action{actions.Resolve}, Fields: []cloakroom.FieldNumber{2}, Form: directory.FormPlain, RequireActor: true}})
+				Actions: []actions.Action{actions.Resolve}, Fields: []cloakroom.FieldNumber{2}, Form: directory.FormPlain, RequireActor: true}})
 		})
 		h.call("GET", "/v1/token", "", asDelayed...).want(t, 200, "").
 			wantText(t, `{"principal":"delayed","actions":["deposit","update","schedule-erase"],"fields":["`)

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"slices"
 
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects"
 )
 
@@ -114,7 +114,7 @@ func (s *apiService) Ready(verbose bool) ([]byte, error) { return s.node.monitor
 
 // Status implements api.Service.
 func (s *apiService) Status(ctx context.Context, req *api.Request) ([]byte, error) {
-	if err := s.Permit(ctx, req, policy.Status); err != nil {
+	if err := s.Permit(ctx, req, actions.Status); err != nil {
 		return nil, err
 	}
 	return s.node.monitor.Status()
@@ -122,7 +122,7 @@ func (s *apiService) Status(ctx context.Context, req *api.Request) ([]byte, erro
 
 // Metrics implements api.Service.
 func (s *apiService) Metrics(ctx context.Context, req *api.Request) (http.Handler, error) {
-	if err := s.Permit(ctx, req, policy.Metrics); err != nil {
+	if err := s.Permit(ctx, req, actions.Metrics); err != nil {
 		return nil, err
 	}
 	return s.node.metrics, nil

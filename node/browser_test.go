@@ -11,6 +11,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
@@ -147,8 +148,8 @@ func TestABrowserGrantAllowsOnlyItsOwnIDsFieldsOriginAndLifetime(t *testing.T) {
 func TestMintingRefusesBadInput(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
-			grantTo(cfg, "reader", directory.Resolve)
-			grantTo(cfg, "delegator", directory.Resolve, "delegate")
+			grantTo(cfg, "reader", actions.Resolve)
+			grantTo(cfg, "delegator", actions.Resolve, "delegate")
 			cfg.Principals[len(cfg.Principals)-1].Grant.AllFields = false
 			cfg.Principals[len(cfg.Principals)-1].Grant.Fields = []cloakroom.FieldNumber{cloakroom.FirstField}
 		})

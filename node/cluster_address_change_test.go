@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 	"cloakroom/node/internal/admin"
 	"cloakroom/node/operator"
@@ -72,7 +73,7 @@ const refusals = 4
 func setAddresses(t *testing.T, at *node.Node, caller string, addresses map[string]string) string {
 	t.Helper()
 	service := admin.Moves{Authorizer: at.Operators().Authorizer}
-	call := operator.Call{Caller: caller, Name: "set-addresses", Any: []operator.Action{operator.Operate, operator.Custody}}
+	call := operator.Call{Caller: caller, Name: "set-addresses", Any: []actions.Action{actions.Operate, actions.Custody}}
 	if err := service.Allow(&call); err != nil {
 		t.Fatal(err)
 	}
@@ -204,7 +205,7 @@ func TestCustodiansMoveAClusterThatHasNoMajority(t *testing.T) {
 			at := slices.IndexFunc(made.Tokens, func(r node.RoleToken) bool { return r.Principal == who })
 			caller, err := gate.Authenticate([]byte(secretText(made.Tokens[at].Token)), "")
 			if err == nil {
-				err = gate.Allow(&operator.Call{Caller: caller, Any: []operator.Action{operator.Operate, operator.Custody}})
+				err = gate.Allow(&operator.Call{Caller: caller, Any: []actions.Action{actions.Operate, actions.Custody}})
 			}
 			if err != nil {
 				t.Fatal(who, err)

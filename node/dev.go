@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/node/audit"
 )
@@ -20,7 +21,7 @@ func DevConfig(token []byte) Config {
 		Schema:    defaultSchema(),
 		Audit:     audit.Config{RingBytes: 4 << 20},
 		Principals: []Principal{{Name: "dev", Token: token, Grant: directory.Grant{
-			Actions: directory.Actions(), AllFields: true, AllDomains: true, AllIssuers: true,
+			Actions: actions.All(), AllFields: true, AllDomains: true, AllIssuers: true,
 			Form: directory.FormPlain,
 		}}},
 	}

@@ -287,19 +287,19 @@ func (cfg *InitConfig) missingRecipients() (flags []string) {
 // rolesOf returns the first principals. Custodians get principals of their own, except in a
 // single-person cluster.
 func rolesOf(singlePerson bool, custodians int) []role {
-	grant := func(actions ...directory.Action) directory.Grant {
-		return directory.Grant{Actions: actions, Form: directory.FormMasked}
+	grant := func(allowed ...actions.Action) directory.Grant {
+		return directory.Grant{Actions: allowed, Form: directory.FormMasked}
 	}
-	auditor := grant(directory.Audit, directory.SchemaRead, directory.SchemaWrite, directory.Status)
+	auditor := grant(actions.Audit, actions.SchemaRead, actions.SchemaWrite, actions.Status)
 	auditor.AllFields = true
 	auditor.AllDomains = true
-	roles := []role{{"operator", grant(directory.Operate, directory.Status, directory.Metrics)}}
+	roles := []role{{"operator", grant(actions.Operate, actions.Status, actions.Metrics)}}
 	if singlePerson {
-		return append(roles, role{"access", grant(directory.Access)}, role{"auditor", auditor})
+		return append(roles, role{"access", grant(actions.Access)}, role{"auditor", auditor})
 	}
-	roles = append(roles, role{"access-1", grant(directory.Access)}, role{"access-2", grant(directory.Access)}, role{"auditor", auditor})
+	roles = append(roles, role{"access-1", grant(actions.Access)}, role{"access-2", grant(actions.Access)}, role{"auditor", auditor})
 	for i := range custodians {
-		roles = append(roles, role{fmt.Sprintf("custodian-%d", i+1), grant(directory.Custody)})
+		roles = append(roles, role{fmt.Sprintf("custodian-%d", i+1), grant(actions.Custody)})
 	}
 	return roles
 }

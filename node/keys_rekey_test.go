@@ -17,6 +17,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 	"cloakroom/securemem/keyring"
@@ -253,7 +254,7 @@ func TestARecoveryCompletesTheRekeyWhoseSharesHaveAuthorizedIt(t *testing.T) {
 
 func leaver() []node.Principal {
 	return []node.Principal{{Name: "leaver", Token: []byte("token-leaver"),
-		Grant: directory.Grant{Actions: []directory.Action{directory.Custody}, Form: directory.FormMasked}}}
+		Grant: directory.Grant{Actions: []actions.Action{actions.Custody}, Form: directory.FormMasked}}}
 }
 
 func TestRekeyRevokesTheCustodianWhoLeaves(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/disk"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 	"cloakroom/node/internal/admin"
@@ -46,7 +47,7 @@ func newSealable(t *testing.T, nodes int, mode string) *sealable {
 // seal orders a seal at a node with the token of a principal.
 func (s *sealable) seal(at, principal string, destroyData bool) (*sysapi.Seal, error) {
 	seals := admin.Seals{Authorizer: s.nodes[at].node.Operators().Authorizer}
-	call := operator.Call{Any: []operator.Action{operator.Operate, operator.Custody}}
+	call := operator.Call{Any: []actions.Action{actions.Operate, actions.Custody}}
 	var err error
 	for _, token := range s.made.Tokens {
 		if token.Principal == principal {

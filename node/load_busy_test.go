@@ -12,6 +12,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 )
 
@@ -161,7 +162,7 @@ func TestAWaitingReadObeysAGrantThatWasNarrowed(t *testing.T) {
 		status int
 	}{
 		{"masked", func(g *directory.Grant) { g.Form = directory.FormMasked }, 200},
-		{"another action", func(g *directory.Grant) { g.Actions = []directory.Action{directory.Deposit} }, 403},
+		{"another action", func(g *directory.Grant) { g.Actions = []actions.Action{actions.Deposit} }, 403},
 		{"another field", func(g *directory.Grant) {
 			g.AllFields = false
 			g.Fields = []cloakroom.FieldNumber{cloakroom.FirstField + 1}

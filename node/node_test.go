@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 )
 
@@ -279,7 +280,7 @@ func TestMaskedGrantsSeeMasks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: "masked", Token: []byte("token-masked"), Grant: directory.Grant{
-				Actions: []directory.Action{directory.Resolve}, AllFields: true, AllDomains: true, Form: directory.FormMasked,
+				Actions: []actions.Action{actions.Resolve}, AllFields: true, AllDomains: true, Form: directory.FormMasked,
 			}})
 		})
 		d := h.deposit(ada)

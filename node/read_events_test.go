@@ -15,6 +15,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 )
 
@@ -124,10 +125,10 @@ func (s *subscriber) waitCaughtUp() {
 func allowEvents(cfg *node.Config) {
 	withTwoShops(cfg)
 	for i := range cfg.Principals {
-		cfg.Principals[i].Grant.Actions = append(cfg.Principals[i].Grant.Actions, directory.Events)
+		cfg.Principals[i].Grant.Actions = append(cfg.Principals[i].Grant.Actions, actions.Events)
 	}
 	cfg.Principals = append(cfg.Principals, node.Principal{Name: "nobody", Token: []byte("token-nobody"),
-		Grant: directory.Grant{Actions: []directory.Action{directory.Resolve}, AllFields: true, AllDomains: true, Form: directory.FormPlain}})
+		Grant: directory.Grant{Actions: []actions.Action{actions.Resolve}, AllFields: true, AllDomains: true, Form: directory.FormPlain}})
 }
 
 func TestSubscribersGetEventsOfTheirDomains(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 )
 
@@ -15,7 +16,7 @@ func TestAnAnswerNamesTheFieldsThatItWithholds(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withSearch, func(cfg *node.Config) {
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: "narrow", Token: []byte("token-narrow"), Grant: directory.Grant{
-				Actions: []directory.Action{directory.Resolve, directory.Read, directory.Search, directory.Events},
+				Actions: []actions.Action{actions.Resolve, actions.Read, actions.Search, actions.Events},
 				Domains: node.DomainNumbers(0), Fields: []cloakroom.FieldNumber{cloakroom.FirstField}, Form: directory.FormPlain}})
 		})
 		full, bare, erased := h.deposit(ada), h.deposit(withName("Grace")), h.deposit(withName("Joan"))
@@ -58,7 +59,7 @@ func TestAnAnswerNamesTheFieldsThatItWithholds(t *testing.T) {
 
 func withMaskedReader(cfg *node.Config) {
 	cfg.Principals = append(cfg.Principals, node.Principal{Name: "masked", Token: []byte("token-masked"), Grant: directory.Grant{
-		Actions: []directory.Action{directory.Read},
+		Actions: []actions.Action{actions.Read},
 		Domains: node.DomainNumbers(0), Fields: []cloakroom.FieldNumber{cloakroom.FirstField}, Form: directory.FormMasked}})
 }
 

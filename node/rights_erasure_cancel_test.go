@@ -17,7 +17,7 @@ var asEraser = []string{"Authorization", "Bearer token-eraser"}
 // withEraser adds a principal that erases, but lacks the action rights. It may change two people in an hour.
 func withEraser(cfg *node.Config) {
 	cfg.Principals = append(cfg.Principals, node.Principal{Name: "eraser", Token: []byte("token-eraser"), Grant: directory.Grant{
-		Actions: []directory.Action{actions.Erase}, ChangeBudgets: []directory.Budget{{People: 2, Seconds: 3600}},
+		Actions: []actions.Action{actions.Erase}, ChangeBudgets: []directory.Budget{{People: 2, Seconds: 3600}},
 		Form: directory.FormPlain, AllFields: true, AllDomains: true, AllIssuers: true}})
 }
 

@@ -25,7 +25,7 @@ func wantIDs(t *testing.T, got []cloakroom.Pseudonym, want ...deposited) {
 func withOfficer(name string, issuers ...string) func(*node.Config) {
 	return func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: directory.Grant{
-			Actions: []directory.Action{actions.Rights}, Form: directory.FormPlain, Domains: node.DomainNumbers(1), Issuers: issuers}})
+			Actions: []actions.Action{actions.Rights}, Form: directory.FormPlain, Domains: node.DomainNumbers(1), Issuers: issuers}})
 	}
 }
 

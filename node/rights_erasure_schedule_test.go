@@ -21,7 +21,7 @@ var asDelayed = []string{"Authorization", "Bearer token-delayed"}
 func withDelayed(delay time.Duration) func(*node.Config) {
 	return func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "delayed", Token: []byte("token-delayed"), Grant: directory.Grant{
-			Actions: []directory.Action{actions.Deposit, actions.Update, actions.ScheduleErase}, EraseDelaySec: int64(delay.Seconds()),
+			Actions: []actions.Action{actions.Deposit, actions.Update, actions.ScheduleErase}, EraseDelaySec: int64(delay.Seconds()),
 			Form: directory.FormPlain, AllFields: true, AllDomains: true, AllIssuers: true}})
 	}
 }

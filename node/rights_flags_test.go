@@ -15,6 +15,7 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
@@ -278,9 +279,9 @@ func TestAReportShowsNoMoreThanItsGrantReads(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			withTwoShops(cfg)
-			for name, actions := range map[string][]directory.Action{"blind": {directory.Rights}, "masked": {directory.Rights, directory.Read}} {
+			for name, allowed := range map[string][]actions.Action{"blind": {actions.Rights}, "masked": {actions.Rights, actions.Read}} {
 				cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: directory.Grant{
-					Actions: actions, AllFields: true, Domains: node.DomainNumbers(1), Form: directory.FormMasked}})
+					Actions: allowed, AllFields: true, Domains: node.DomainNumbers(1), Form: directory.FormMasked}})
 			}
 		})
 		masked := []string{"Authorization", "Bearer token-masked", "Cloakroom-Purpose", "display"}

@@ -10,6 +10,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
@@ -45,7 +46,7 @@ func TestAReceiptGivesNoDateIfTheBackupsStoppedAroundTheErasure(t *testing.T) {
 func TestAReceiptNamesARetiredFieldThatTheGrantDoesNotCover(t *testing.T) {
 	withSupport := func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "support", Token: []byte("token-support"), Grant: directory.Grant{
-			Actions: []directory.Action{directory.Update},
+			Actions: []actions.Action{actions.Update},
 			Domains: node.DomainNumbers(0),
 			Fields:  []cloakroom.FieldNumber{2, 4},
 			Form:    directory.FormPlain,

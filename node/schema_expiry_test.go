@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 )
 
@@ -199,7 +200,7 @@ func TestPartialPutKeepsTTLsOfOtherFields(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			cfg.Now = c.now
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: "mailer", Token: []byte("token-mailer"), Grant: directory.Grant{
-				Actions: []directory.Action{directory.Deposit}, Fields: []cloakroom.FieldNumber{cloakroom.FirstField + 1}, AllDomains: true, Form: directory.FormPlain}})
+				Actions: []actions.Action{actions.Deposit}, Fields: []cloakroom.FieldNumber{cloakroom.FirstField + 1}, AllDomains: true, Form: directory.FormPlain}})
 		})
 		d := h.deposit(ada)
 		h.call("PUT", "/v1/subjects/"+d.ID, `{"fields":{"email":"ada@example.com"},"ttl":"1h"}`, "Authorization", "Bearer token-mailer").want(t, 200, "")

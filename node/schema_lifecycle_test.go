@@ -9,6 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 )
 
@@ -99,7 +100,7 @@ func TestASubjectOfAnotherDomainIsNotFoundAndCannotBeChanged(t *testing.T) {
 			cfg.Domains = []string{"shop", "clinic"}
 			for i, name := range cfg.Domains {
 				cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: directory.Grant{
-					Actions: []directory.Action{directory.Deposit, directory.Update, directory.Resolve, directory.Read, directory.Erase},
+					Actions: []actions.Action{actions.Deposit, actions.Update, actions.Resolve, actions.Read, actions.Erase},
 					Domains: node.DomainNumbers(i + 1), AllFields: true, Form: directory.FormPlain}})
 			}
 		})
@@ -177,7 +178,7 @@ func TestEveryRequestLeavesAnAuditEntry(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: "nobody", Token: []byte("token-of-nobody-much"),
-				Grant: directory.Grant{Actions: []directory.Action{directory.Status}, Form: directory.FormMasked}})
+				Grant: directory.Grant{Actions: []actions.Action{actions.Status}, Form: directory.FormMasked}})
 		})
 		d := h.deposit(ada)
 		h.resolve([]string{d.ID, "00000000-0000-4000-8000-000000000001"}, `["email"]`, "Cloakroom-Purpose", "contact")
@@ -261,7 +262,7 @@ func TestPutKeepsFieldsThatTheCallerMayNotWrite(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: "names", Token: []byte("token-names"), Grant: directory.Grant{
-				Actions: []directory.Action{directory.Deposit}, Fields: []cloakroom.FieldNumber{cloakroom.FirstField},
+				Actions: []actions.Action{actions.Deposit}, Fields: []cloakroom.FieldNumber{cloakroom.FirstField},
 				AllDomains: true, Form: directory.FormPlain}})
 		})
 		d := h.deposit(ada)

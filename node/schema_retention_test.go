@@ -10,6 +10,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 )
 
@@ -272,7 +273,7 @@ func TestARetentionChangeThatNeedsApprovalIsRefusedWithItsEffects(t *testing.T) 
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			cfg.Approvals, cfg.Shards = true, 1
-			cfg.Principals[0].Grant.Actions = []directory.Action{directory.Deposit, directory.SchemaRead, directory.SchemaWrite}
+			cfg.Principals[0].Grant.Actions = []actions.Action{actions.Deposit, actions.SchemaRead, actions.SchemaWrite}
 		})
 		h.deposit("{" + nameAndEmail + "}")
 		for schema, want := range map[string]string{

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 	"cloakroom/node/internal/api"
 )
@@ -62,7 +63,7 @@ func TestGrantIsRecheckedUnderANewSchema(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withShards(16), func(cfg *node.Config) {
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: "desk", Token: []byte("desk-token"), Grant: directory.Grant{
-				Actions: directory.Actions(), AllFields: true, AllDomains: true, Form: directory.FormPlain, Purposes: []string{"display"}}})
+				Actions: actions.All(), AllFields: true, AllDomains: true, Form: directory.FormPlain, Purposes: []string{"display"}}})
 		})
 		staleBatch(t, h, "desk-token", "display")
 	})
@@ -75,7 +76,7 @@ func TestBatchItemOfAForeignDomainIsRefused(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			cfg.Domains = []string{"shop"}
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: "shop", Token: []byte("shop-token"), Grant: directory.Grant{
-				Actions: directory.Actions(), AllFields: true, Domains: node.DomainNumbers(1), Form: directory.FormPlain}})
+				Actions: actions.All(), AllFields: true, Domains: node.DomainNumbers(1), Form: directory.FormPlain}})
 		})
 		d := h.deposit(ada)
 		var got struct {

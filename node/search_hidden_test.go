@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
@@ -16,7 +15,7 @@ import (
 const includeHidden = `,"include_hidden":true`
 
 // grantLast adds actions to the principal that was configured last.
-func grantLast(more ...directory.Action) func(*node.Config) {
+func grantLast(more ...actions.Action) func(*node.Config) {
 	return func(cfg *node.Config) {
 		grant := &cfg.Principals[len(cfg.Principals)-1].Grant
 		grant.Actions, grant.AllFields, grant.Fields = append(grant.Actions, more...), true, nil

@@ -164,7 +164,7 @@ func TestSearchRefusesBadInput(t *testing.T) {
 				"masked": {Form: directory.FormMasked, AllFields: true},
 				"other":  {Form: directory.FormPlain, AllFields: true},
 			} {
-				grant.Actions, grant.AllDomains = []directory.Action{actions.Search, actions.Resolve}, true
+				grant.Actions, grant.AllDomains = []actions.Action{actions.Search, actions.Resolve}, true
 				cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: grant})
 			}
 		})

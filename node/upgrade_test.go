@@ -10,6 +10,7 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
@@ -48,7 +49,7 @@ func TestALowerLevelChangesNothing(t *testing.T) {
 
 func TestTheAnswerToALowerLevelHasThePresentLevel(t *testing.T) {
 	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) { grantTo(cfg, "operator", directory.Operate) })
+	h := mustStart(t, func(cfg *node.Config) { grantTo(cfg, "operator", actions.Operate) })
 	e := exchangeWith(t, h.operatorTransport(), "token-operator", "POST", "/v1/sys/settings/level", `{"value":"7"}`)
 	var got sysapi.Setting
 	err := json.Unmarshal([]byte(e.Answer), &got)
@@ -138,7 +139,7 @@ func TestABackupJobWithAnOlderProgramHoldsTheLevelForTwoDays(t *testing.T) {
 
 func TestOnlyAJobThatDoesNotStateTheNewestLevelCountsAsOld(t *testing.T) {
 	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) { grantTo(cfg, "job", directory.Operate) })
+	h := mustStart(t, func(cfg *node.Config) { grantTo(cfg, "job", actions.Operate) })
 	transport := h.operatorTransport()
 	job := h.clientWith("token-job", func(cfg *client.Config) { cfg.Transport = transport })
 	_, _ = job.CompareBackup(t.Context(), sysapi.SavedBackup{}) // the manifest does not matter

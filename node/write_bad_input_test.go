@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 	"cloakroom/securemem"
 )
@@ -22,16 +23,16 @@ func TestInvalidOrUnauthorizedRequestsAreRefusedAndChangeNothing(t *testing.T) {
 	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals,
 			node.Principal{Name: "names-only", Token: []byte("token-names"), Grant: directory.Grant{
-				Actions: []directory.Action{directory.Resolve, directory.Deposit},
+				Actions: []actions.Action{actions.Resolve, actions.Deposit},
 				Fields:  []cloakroom.FieldNumber{cloakroom.FirstField}, Form: directory.FormPlain, AllDomains: true}},
 			node.Principal{Name: "expired", Token: []byte("token-expired"), Grant: directory.Grant{
-				Actions: directory.Actions(), AllFields: true, AllDomains: true, Form: directory.FormPlain,
+				Actions: actions.All(), AllFields: true, AllDomains: true, Form: directory.FormPlain,
 				Expires: time.Now().Add(-time.Hour).Unix()}},
 			node.Principal{Name: "for-display", Token: []byte("token-display"), Grant: directory.Grant{
-				Actions: []directory.Action{directory.Resolve}, AllFields: true, AllDomains: true,
+				Actions: []actions.Action{actions.Resolve}, AllFields: true, AllDomains: true,
 				Form: directory.FormPlain, Purposes: []string{"display"}}},
 			node.Principal{Name: "revoked", Token: []byte("token-revoked"), Grant: directory.Grant{
-				Actions: directory.Actions(), AllFields: true, AllDomains: true, Form: directory.FormPlain}},
+				Actions: actions.All(), AllFields: true, AllDomains: true, Form: directory.FormPlain}},
 		)
 	})
 	if err := h.node.Revoke(t.Context(), "revoked"); err != nil {

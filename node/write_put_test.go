@@ -12,6 +12,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/node"
 )
@@ -44,7 +45,7 @@ func withTripFields(cfg *node.Config) {
 		"narrow": {Fields: numbers[:3], Form: directory.FormPlain},
 		"masked": {AllFields: true, Form: directory.FormMasked},
 	} {
-		grant.Actions = []directory.Action{directory.Deposit, directory.Update, directory.Read}
+		grant.Actions = []actions.Action{actions.Deposit, actions.Update, actions.Read}
 		grant.AllDomains = true
 		grant.AllIssuers = true
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: grant})

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
@@ -17,7 +17,7 @@ func withWritingReception(people int) func(*node.Config) {
 	return func(cfg *node.Config) {
 		withReception(people)(cfg)
 		grant := &cfg.Principals[len(cfg.Principals)-1].Grant
-		grant.Actions = append(grant.Actions, directory.Deposit, directory.Update)
+		grant.Actions = append(grant.Actions, actions.Deposit, actions.Update)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/node"
 )
@@ -20,7 +21,7 @@ func TestNoWriteExceedsTheSubjectSizeLimit(t *testing.T) {
 				cfg.Schema = append(cfg.Schema, directory.Field{Name: name, Type: fieldtype.Text, Purposes: []string{"display"}, MaxBytes: most})
 			}
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: "only-b", Token: []byte("token-b"), Grant: directory.Grant{
-				Actions: []directory.Action{directory.Deposit}, Fields: []cloakroom.FieldNumber{cloakroom.FirstField + 1},
+				Actions: []actions.Action{actions.Deposit}, Fields: []cloakroom.FieldNumber{cloakroom.FirstField + 1},
 				AllDomains: true, AllIssuers: true, Form: directory.FormMasked}})
 		})
 		value := func(name string, n int) string { return fmt.Sprintf(`"fields":{%q:%q}`, name, strings.Repeat("x", n)) }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 )
 
@@ -73,7 +74,7 @@ func TestALostPersonKeepsTheirFlagsAndTheirUniqueValue(t *testing.T) {
 
 func TestALoginThatRefillsAPersonCostsNoChangeBudget(t *testing.T) {
 	site := node.Principal{Name: "site", Token: []byte("token-site"), Grant: directory.Grant{
-		Actions: []directory.Action{directory.Deposit}, AllFields: true, AllDomains: true, AllIssuers: true, Form: directory.FormPlain,
+		Actions: []actions.Action{actions.Deposit}, AllFields: true, AllDomains: true, AllIssuers: true, Form: directory.FormPlain,
 		ChangeBudgets: []directory.Budget{{People: 1, Seconds: 3600}},
 	}}
 	asSite := []string{"Authorization", "Bearer token-site"}

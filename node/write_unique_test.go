@@ -102,7 +102,7 @@ func TestWritingATakenValueChargesTheBudgetAndShowsInItsOwnersHistory(t *testing
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			withSearchingReception(3)(cfg)
-			cfg.Principals[len(cfg.Principals)-1].Grant.Actions = []directory.Action{directory.Deposit, directory.Update}
+			cfg.Principals[len(cfg.Principals)-1].Grant.Actions = []actions.Action{actions.Deposit, actions.Update}
 		})
 		owner, others := h.deposit(ada), h.depositAll(slices.Repeat([]string{withName("Bea")}, 3))
 		for range 3 { // one person in all
@@ -131,7 +131,7 @@ func testBatchOfTakenValues(t *testing.T, ofActor bool) {
 		h := mustStart(t, func(cfg *node.Config) {
 			withSearchingReception(10)(cfg)
 			grant := &cfg.Principals[len(cfg.Principals)-1].Grant
-			grant.Actions = []directory.Action{directory.Deposit, directory.Resolve}
+			grant.Actions = []actions.Action{actions.Deposit, actions.Resolve}
 			if ofActor {
 				grant.RequireActor, grant.ActorBudgets, grant.Budgets = true, grant.Budgets, nil
 			}
@@ -333,17 +333,17 @@ func TestTakingOverACanarysValueRaisesItsAlarm(t *testing.T) {
 }
 
 func TestARefusedSchemaChangeCountsDuplicatesOnlyForACallerWhoCannotGuessByThem(t *testing.T) {
-	type actionList = []directory.Action
+	type actionList = []actions.Action
 	callers := map[string]struct {
 		grant  directory.Grant
 		counts bool
 	}{
 		"owner":        {directory.Grant{AllFields: true}, true},
-		"other-fields": {directory.Grant{Actions: actionList{directory.Deposit}, Fields: []cloakroom.FieldNumber{3}}, true},
-		"searcher":     {directory.Grant{Actions: actionList{directory.Deposit, actions.Search}, AllFields: true}, true},
-		"masked":       {directory.Grant{Actions: actionList{directory.Deposit, actions.Search}, AllFields: true, Form: directory.FormMasked}, false},
-		"depositor":    {directory.Grant{Actions: actionList{directory.Deposit, directory.Resolve}, AllFields: true}, false},
-		"updater":      {directory.Grant{Actions: actionList{directory.Update}, AllFields: true}, false},
+		"other-fields": {directory.Grant{Actions: actionList{actions.Deposit}, Fields: []cloakroom.FieldNumber{3}}, true},
+		"searcher":     {directory.Grant{Actions: actionList{actions.Deposit, actions.Search}, AllFields: true}, true},
+		"masked":       {directory.Grant{Actions: actionList{actions.Deposit, actions.Search}, AllFields: true, Form: directory.FormMasked}, false},
+		"depositor":    {directory.Grant{Actions: actionList{actions.Deposit, actions.Resolve}, AllFields: true}, false},
+		"updater":      {directory.Grant{Actions: actionList{actions.Update}, AllFields: true}, false},
 	}
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {

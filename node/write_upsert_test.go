@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 )
 
@@ -33,7 +34,7 @@ func withTwoShops(cfg *node.Config) {
 	cfg.Domains = []string{"shop", "clinic"}
 	for i, name := range cfg.Domains {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: directory.Grant{
-			Actions: []directory.Action{directory.Deposit, directory.Update, directory.Resolve, directory.Read, directory.Erase},
+			Actions: []actions.Action{actions.Deposit, actions.Update, actions.Resolve, actions.Read, actions.Erase},
 			Domains: node.DomainNumbers(i + 1), AllFields: true, Form: directory.FormPlain,
 			Issuers: []string{"https://login.example.org"}}})
 	}

@@ -3,6 +3,8 @@ package directory
 import (
 	"reflect"
 	"slices"
+
+	"cloakroom/internal/actions"
 )
 
 // dependencies is the state that decides what an approval allows, besides its own action. From level 10 on, the
@@ -102,7 +104,7 @@ func (v *View) outdatedBy(old *View, a *Approval) string {
 		}
 	}
 	dualControlBegins := v.Settings.DualControl && !old.Settings.DualControl
-	if dualControlBegins && a.ApprovedBy != "" && !v.PrincipalNamed(a.ApprovedBy).Grant.has(Access) {
+	if dualControlBegins && a.ApprovedBy != "" && !v.PrincipalNamed(a.ApprovedBy).Grant.has(actions.Access) {
 		return "access.dual_control was turned on, and a custodian had approved"
 	}
 	before := old.dependenciesOf(a)

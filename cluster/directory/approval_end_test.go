@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/test/golden"
 )
 
 func reader(fields ...cloakroom.FieldNumber) Grant {
-	return Grant{Actions: []Action{Resolve}, Form: FormPlain, Fields: fields, Budgets: []Budget{{People: 10, Seconds: 60}}}
+	return Grant{Actions: []actions.Action{actions.Resolve}, Form: FormPlain, Fields: fields, Budgets: []Budget{{People: 10, Seconds: 60}}}
 }
 
 // withServices returns a directory under dual control. web has a token and job a workload, and both read field 2. Field 3 is retired.
@@ -159,7 +160,7 @@ func TestAnApprovalEndsOnlyWhenWhatItDependsOnChanges(t *testing.T) {
 func TestDualControlEndsWhatACustodianHasApproved(t *testing.T) {
 	g := withServices(t, Level)
 	g.agree(g.setDualControl(false))
-	g.want(Done, &Command{PutPrincipal: &Principal{Name: "custodian", Credential: Digest{7}, Grant: Grant{Actions: []Action{Custody}, Form: FormMasked}}})
+	g.want(Done, &Command{PutPrincipal: &Principal{Name: "custodian", Credential: Digest{7}, Grant: Grant{Actions: []actions.Action{actions.Custody}, Form: FormMasked}}})
 	g.want(Done, suspend("access-2", "access-1", true))
 	wider := g.update("web", reader(2, 3))
 	_, a := wider.build(g.Load())
@@ -175,7 +176,7 @@ func TestTheApproverLearnsWhyARequestHasEnded(t *testing.T) {
 	g := withServices(t, Level)
 	_, a := g.update("job", reader(2, 3)).build(g.Load())
 	g.want(Done, &Command{AskApproval: a})
-	r := request("new", "access-2", Resolve)
+	r := request("new", "access-2", actions.Resolve)
 	r.Token, r.Workload = Digest{}, Workload{"k8s", "new"}
 	g.want(Done, ask(r))
 	approve := g.approval("new", "access-1")

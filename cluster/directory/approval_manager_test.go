@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/fieldtype"
 )
 
@@ -87,9 +88,9 @@ func emptyGame(t *testing.T, level uint32, seed uint64) *game {
 	g := &game{feeder: foundedAt(t, level), random: rand.New(rand.NewPCG(seed, 0)), now: asked, gains: map[string]int{},
 		tokens: map[string][]Digest{}, grants: map[string][]Grant{}, shown: map[Digest]map[read]bool{}, consented: map[Digest]int64{}}
 	g.want(Done, schema(0, Field{Name: "name", Type: fieldtype.Text, Purposes: []string{"display"}}, Field{Name: "email", Type: fieldtype.Text, Purposes: []string{"display"}}))
-	staff := map[string]Action{"access-1": Access, "access-2": Access, "operator": Operate, "dev": SchemaWrite}
+	staff := map[string]actions.Action{"access-1": actions.Access, "access-2": actions.Access, "operator": actions.Operate, "dev": actions.SchemaWrite}
 	for _, name := range slices.Sorted(maps.Keys(staff)) {
-		g.want(Done, &Command{PutPrincipal: &Principal{Name: name, Credential: credentialOf(name), Grant: Grant{Actions: []Action{staff[name]}, Form: FormMasked}}})
+		g.want(Done, &Command{PutPrincipal: &Principal{Name: name, Credential: credentialOf(name), Grant: Grant{Actions: []actions.Action{staff[name]}, Form: FormMasked}}})
 	}
 	g.want(Done, g.strict(true))
 	g.agree(g.setDualControl(true))
@@ -127,7 +128,7 @@ func isHis(credential Digest) bool { return credential[0] == 1 && credential[31]
 func (g *game) reads(v *View) map[read]bool {
 	all := map[read]bool{}
 	for _, p := range v.Principals {
-		if !p.Live() || !p.Grant.has(Resolve) {
+		if !p.Live() || !p.Grant.has(actions.Resolve) {
 			continue
 		}
 		for _, through := range g.waysInto(v, p) {
@@ -209,12 +210,12 @@ func (g *game) service() string {
 }
 
 func (g *game) grant() Grant {
-	grant := Grant{Actions: []Action{Events}, Form: FormPlain}
+	grant := Grant{Actions: []actions.Action{actions.Events}, Form: FormPlain}
 	if g.chance(35) {
-		grant.Actions = append(grant.Actions, oneOf(g, Status, Metrics, Deposit))
+		grant.Actions = append(grant.Actions, oneOf(g, actions.Status, actions.Metrics, actions.Deposit))
 		return grant
 	}
-	grant.Actions = append(grant.Actions, Resolve)
+	grant.Actions = append(grant.Actions, actions.Resolve)
 	grant.Fields = oneOf(g, []cloakroom.FieldNumber{2}, []cloakroom.FieldNumber{3}, nil)
 	grant.AllFields = grant.Fields == nil
 	grant.Budgets = g.budgets()
@@ -455,7 +456,7 @@ func (g *game) rotateNineTimes() string {
 		return ""
 	}
 	wider := p.Grant
-	wider.Actions = append(slices.Clone(wider.Actions), SchemaRead)
+	wider.Actions = append(slices.Clone(wider.Actions), actions.SchemaRead)
 	steps := []step{g.update(p.Name, wider)}
 	for i := range MaxOldTokens + 1 {
 		steps = append(steps, g.rotate(p.Name, g.draw(p.Name, i == MaxOldTokens), Workload{}, 0))

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"cloakroom/internal/actions"
 )
 
 // Target names what an approval is about, so that the directory can end the approval when that changes.
@@ -67,7 +69,7 @@ func (v *View) withTarget(old *Approval) *Approval {
 		a.Target.Principal = firstGroup(describedName, a.Description)
 		a.Target.Platform = firstGroup(describedPlatform, a.Description)
 		if a.Kind == KindGrant {
-			a.Target.Grant = &Grant{Actions: []Action{Resolve}, AllFields: true}
+			a.Target.Grant = &Grant{Actions: []actions.Action{actions.Resolve}, AllFields: true}
 		}
 	case KindPlatform:
 		a.Target.Platform = firstGroup(describedName, a.Description)

@@ -6,11 +6,13 @@ import (
 	"maps"
 	"testing"
 	"time"
+
+	"cloakroom/internal/actions"
 )
 
 func TestActorsHaveTheirOwnBudgetsUpToALimit(t *testing.T) {
 	l := withBudgets(t, DefaultBudgets()...)
-	ward := budgeted("ward", Resolve)
+	ward := budgeted("ward", actions.Resolve)
 	ward.PutPrincipal.Grant.RequireActor, ward.PutPrincipal.Grant.ActorBudgets = true, []Budget{{People: 2, Seconds: 3600}}
 	l.want(Invalid, ward) // level 1
 	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Incarnations: l.Load().ActiveIncarnations()}})

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/internal/actions"
 	"cloakroom/internal/test/golden"
 )
 
@@ -33,7 +34,7 @@ func (w *budgetFixture) raise(level uint32) {
 }
 
 func (w *budgetFixture) grant(budgets ...Budget) {
-	cmd := budgeted("ward", Resolve)
+	cmd := budgeted("ward", actions.Resolve)
 	cmd.PutPrincipal.Grant.RequireActor, cmd.PutPrincipal.Grant.ActorBudgets = true, budgets
 	w.do(cmd)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/internal/actions"
 	"cloakroom/internal/test/golden"
 )
 
@@ -22,20 +23,20 @@ func TestBudgetsAreReadAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-func budgeted(name string, action Action, budgets ...Budget) *Command {
+func budgeted(name string, action actions.Action, budgets ...Budget) *Command {
 	return &Command{PutPrincipal: &Principal{Name: name, Credential: Digest{name[0]},
-		Grant: Grant{Actions: []Action{action}, Form: FormPlain, Budgets: budgets}}}
+		Grant: Grant{Actions: []actions.Action{action}, Form: FormPlain, Budgets: budgets}}}
 }
 
 // withBudgets has the readers "chosen" and "default", and the officers "x" and "y".
 func withBudgets(t *testing.T, chosen ...Budget) *feeder {
 	l := newFeeder(t)
-	l.want(Invalid, budgeted("chosen", Resolve, chosen...)) // level 0
+	l.want(Invalid, budgeted("chosen", actions.Resolve, chosen...)) // level 0
 	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: l.Load().ActiveIncarnations()}})
-	l.want(Done, budgeted("chosen", Resolve, chosen...))
-	l.want(Done, budgeted("default", Resolve, DefaultBudgets()...))
-	l.want(Done, budgeted("x", Access))
-	l.want(Done, budgeted("y", Access))
+	l.want(Done, budgeted("chosen", actions.Resolve, chosen...))
+	l.want(Done, budgeted("default", actions.Resolve, DefaultBudgets()...))
+	l.want(Done, budgeted("x", actions.Access))
+	l.want(Done, budgeted("y", actions.Access))
 	return l
 }
 

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/fieldtype"
 )
 
@@ -258,20 +259,20 @@ func TestASchemaChangeWithAStaleEpochIsAConflict(t *testing.T) {
 
 func principal(name string, credential byte) *Principal {
 	return &Principal{Name: name, Credential: Digest{credential},
-		Grant: Grant{Actions: []Action{Resolve}, Fields: []cloakroom.FieldNumber{2}, Form: FormPlain}}
+		Grant: Grant{Actions: []actions.Action{actions.Resolve}, Fields: []cloakroom.FieldNumber{2}, Form: FormPlain}}
 }
 
 func TestPrincipalsAreFoundByCredentialUntilRevoked(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, schema(0, text("a")))
 	p := principal("renderer", 7)
-	p.Grant.Actions = []Action{Resolve, Deposit, Resolve}
+	p.Grant.Actions = []actions.Action{actions.Resolve, actions.Deposit, actions.Resolve}
 	p.Grant.Issuers = []string{"https://b.test", "https://a.test", "https://b.test"}
 	l.want(Done, &Command{PutPrincipal: p})
 	l.want(Done, &Command{PutPrincipal: principal("auth", 8)})
 	old := l.Load()
 	found := old.Principal(&Digest{7})
-	if found == nil || found.Name != "renderer" || !reflect.DeepEqual(found.Grant.Actions, []Action{Deposit, Resolve}) ||
+	if found == nil || found.Name != "renderer" || !reflect.DeepEqual(found.Grant.Actions, []actions.Action{actions.Deposit, actions.Resolve}) ||
 		!slices.Equal(found.Grant.Issuers, []string{"https://a.test", "https://b.test"}) {
 		t.Fatalf("found: %+v", found)
 	}
@@ -312,7 +313,7 @@ func TestPutPrincipalRejectsInvalidPrincipalsAndGrants(t *testing.T) {
 		"no credential":     func(p *Principal) { p.Credential = Digest{} },
 		"put as revoked":    func(p *Principal) { p.Revoked = true },
 		"no action":         func(p *Principal) { p.Grant.Actions = nil },
-		"unknown action":    func(p *Principal) { p.Grant.Actions = []Action{"browse"} },
+		"unknown action":    func(p *Principal) { p.Grant.Actions = []actions.Action{"browse"} },
 		"reserved form":     func(p *Principal) { p.Grant.Form = FormPresent },
 		"unknown field":     func(p *Principal) { p.Grant.Fields = []cloakroom.FieldNumber{9} },
 		"unknown domain":    func(p *Principal) { p.Grant.Domains = []cloakroom.Domain{1} },
@@ -449,7 +450,7 @@ func history(l *feeder) {
 	l.do(&Command{PutDomain: &PutDomain{Name: "research"}})
 	l.do(&Command{PutPrincipal: accessor("access-1", 3)})
 	l.do(&Command{PutPrincipal: principal("batch", 4)})
-	l.do(&Command{RequestPrincipal: request("page", "access-1", Resolve)})
+	l.do(&Command{RequestPrincipal: request("page", "access-1", actions.Resolve)})
 	l.do(&Command{SuspendPrincipal: &SuspendPrincipal{Name: "batch", By: "access-1", Suspended: true}})
 	l.do(&Command{NextSealing: &NextSealing{}})
 	l.do(schema(1, text("name")))

@@ -42,7 +42,7 @@ func scheduledFlag() Flag {
 }
 
 func limitedWriter() *Principal {
-	return &Principal{Name: "app", Credential: Digest{7}, Grant: Grant{Actions: []Action{actions.ScheduleErase, Update}, Form: FormPlain,
+	return &Principal{Name: "app", Credential: Digest{7}, Grant: Grant{Actions: []actions.Action{actions.ScheduleErase, actions.Update}, Form: FormPlain,
 		EraseBudgets: []Budget{{People: 2, Seconds: 3600}}, ChangeBudgets: []Budget{{People: 5, Seconds: 86400}}, EraseDelaySec: 3600}}
 }
 

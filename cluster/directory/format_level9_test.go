@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"cloakroom/internal/actions"
 	"cloakroom/internal/test/golden"
 )
 
@@ -24,7 +25,7 @@ func withWorkloads(t *testing.T) *feeder {
 	}
 	l.want(Done, &Command{SetPlatformKeys: &SetPlatformKeys{Name: "k8s", Was: l.Load().Platform("k8s").Hash(), Keys: []PlatformKey{{"1", "a"}}}})
 	for _, name := range []string{"web", "job"} {
-		r := request(name, "access-1", Resolve)
+		r := request(name, "access-1", actions.Resolve)
 		r.Token, r.Workload = Digest{}, Workload{"k8s", name}
 		l.want(Done, ask(r))
 	}

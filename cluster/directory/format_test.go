@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/test/golden"
 )
@@ -29,7 +30,7 @@ func samples() map[string]*Command {
 		"set-schema":        schema(3, Field{Name: "email", Type: fieldtype.Email, Purposes: []string{"mail"}, MaxBytes: 99, MaxRetention: 5}),
 		"put-principal":     {PutPrincipal: p},
 		"revoke-principal":  {RevokePrincipal: &RevokePrincipal{Name: "renderer"}},
-		"request-principal": {RequestPrincipal: request("renderer", "access-1", Deposit, Resolve)},
+		"request-principal": {RequestPrincipal: request("renderer", "access-1", actions.Deposit, actions.Resolve)},
 		"approve-principal": {ApprovePrincipal: &ApprovePrincipal{Name: "renderer", Hash: Digest{3}, By: "access-2", At: asked + 1}},
 		"suspend-principal": {SuspendPrincipal: &SuspendPrincipal{Name: "renderer", By: "access-1", Suspended: true}},
 		"put-domain":        {PutDomain: &PutDomain{Name: "research"}},
@@ -72,7 +73,7 @@ func samples() map[string]*Command {
 		"decide-approval":   {DecideApproval: &DecideApproval{Hash: Digest{6}, By: "access-2", At: asked + 1, Reject: true}},
 		"confirm-principal": {ConfirmPrincipal: &ConfirmPrincipal{Name: "renderer"}},
 		"update-grant": {UpdateGrant: &UpdateGrant{Name: "renderer", Was: Digest{7}, LifeSec: 60, By: "access-1",
-			Grant: Grant{Actions: []Action{Resolve}, Form: FormPlain, RequireActor: true, ActorBudgets: []Budget{{People: 10, Seconds: 60}}}}},
+			Grant: Grant{Actions: []actions.Action{actions.Resolve}, Form: FormPlain, RequireActor: true, ActorBudgets: []Budget{{People: 10, Seconds: 60}}}}},
 		"put-backup-store":  {PutBackupStore: &BackupStore{ID: "a", Name: "/b/", MaxAgeSec: 3600, EverySec: 240, Oldest: [][2]uint64{{1, 2}}, Unbounded: true}},
 		"note-backup":       {NoteBackup: &NoteBackup{Backup: Backup{At: 5, Began: 9, Hash: Digest{1}, KeyringVersion: 2, Epoch: 3}, DirectoryOnly: true, Lineage: ID{4}}},
 		"set-stops":         {SetStops: &SetStops{Old: []Stop{{Node: "n1", Incarnation: "life", At: 5}}, New: []Stop{{Node: "n2", Incarnation: "life", At: 6}}}},

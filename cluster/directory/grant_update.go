@@ -98,7 +98,7 @@ func (v *View) CheckUpdate(cmd *UpdateGrant) Result {
 	}
 	p := old.withGrant(cmd.Grant)
 	p.Suspended, p.Revoked = false, false
-	changesDuty := slices.ContainsFunc(actions.With(actions.Duty), func(a Action) bool { return p.Grant.has(a) != old.Grant.has(a) })
+	changesDuty := slices.ContainsFunc(actions.With(actions.Duty), func(a actions.Action) bool { return p.Grant.has(a) != old.Grant.has(a) })
 	switch fault := p.fault(v); {
 	case !v.liveAccessor(cmd.By):
 		return denied("this takes a principal with the action access")

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"testing"
 
+	"cloakroom/internal/actions"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/signin"
 
@@ -11,12 +12,12 @@ import (
 )
 
 func TestEveryWiderPartOfAGrantIsNoticed(t *testing.T) {
-	narrow := Grant{Actions: []Action{Resolve}, Fields: []cloakroom.FieldNumber{2}, Form: FormMasked, Domains: []cloakroom.Domain{0}, Purposes: []string{"a"},
+	narrow := Grant{Actions: []actions.Action{actions.Resolve}, Fields: []cloakroom.FieldNumber{2}, Form: FormMasked, Domains: []cloakroom.Domain{0}, Purposes: []string{"a"},
 		Issuers: []string{"a"}, Budgets: []Budget{{People: 9, Seconds: 60}}, Expires: 100, RequireActor: true, ActorBudgets: []Budget{{People: 3, Seconds: 60}}}
 	narrow.EraseBudgets, narrow.ChangeBudgets = narrow.Budgets, narrow.Budgets
 	widened := narrow
 	for name, widen := range map[string]func(*Grant){
-		"action":       func(g *Grant) { g.Actions = []Action{Read, Resolve} },
+		"action":       func(g *Grant) { g.Actions = []actions.Action{actions.Read, actions.Resolve} },
 		"field":        func(g *Grant) { g.Fields = []cloakroom.FieldNumber{2, 3} },
 		"all fields":   func(g *Grant) { g.Fields, g.AllFields = nil, true },
 		"form":         func(g *Grant) { g.Form = FormPlain },
@@ -50,21 +51,21 @@ func TestEveryWiderPartOfAGrantIsNoticed(t *testing.T) {
 
 func TestTheDirectoryRefusesAnUpdateThatItCannotTrust(t *testing.T) {
 	l := withBudgets(t, DefaultBudgets()...)
-	update := func(name string, list ...Action) *Command {
+	update := func(name string, list ...actions.Action) *Command {
 		g := l.Load().PrincipalNamed(name).Grant
 		was := g.Hash()
 		g.Actions = list
 		return &Command{UpdateGrant: &UpdateGrant{Name: name, Was: was, Grant: g, By: "x"}}
 	}
-	l.want(Invalid, update("chosen", Events)) // level 1
+	l.want(Invalid, update("chosen", actions.Events)) // level 1
 	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Incarnations: l.Load().ActiveIncarnations()}})
-	l.want(Denied, update("chosen", Resolve, Read))
-	l.want(Invalid, update("chosen", Access))
-	l.want(Invalid, update("x", Resolve))
-	l.want(Invalid, update("x", Access, Resolve))
-	stale := update("chosen", Resolve, Events)
-	l.want(Done, update("chosen", Status))
-	l.want(Already, update("chosen", Status))
+	l.want(Denied, update("chosen", actions.Resolve, actions.Read))
+	l.want(Invalid, update("chosen", actions.Access))
+	l.want(Invalid, update("x", actions.Resolve))
+	l.want(Invalid, update("x", actions.Access, actions.Resolve))
+	stale := update("chosen", actions.Resolve, actions.Events)
+	l.want(Done, update("chosen", actions.Status))
+	l.want(Already, update("chosen", actions.Status))
 	l.want(Conflict, stale)
 }
 
@@ -74,7 +75,7 @@ func TestAGrantThatOnePersonWidenedCountsAsMadeAlone(t *testing.T) {
 	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Incarnations: l.Load().ActiveIncarnations()}})
 	g := l.Load().PrincipalNamed("chosen").Grant
 	was := g.Hash()
-	g.Actions = []Action{Erase}
+	g.Actions = []actions.Action{actions.Erase}
 	l.want(Done, &Command{UpdateGrant: &UpdateGrant{Name: "chosen", Was: was, Grant: g, By: "x"}})
 	if v := l.Load(); !v.MadeAlone(v.PrincipalNamed("chosen")) {
 		t.Error("it counts as approved by two")
@@ -84,7 +85,7 @@ func TestAGrantThatOnePersonWidenedCountsAsMadeAlone(t *testing.T) {
 func TestNamingTheGatewaysFieldWidensAGrantForAllFields(t *testing.T) {
 	for level, want := range map[uint32]Code{10: Done, 11: Denied} {
 		l := withBudgets(t, DefaultBudgets()...)
-		reader := budgeted("reader", Resolve, DefaultBudgets()...)
+		reader := budgeted("reader", actions.Resolve, DefaultBudgets()...)
 		reader.PutPrincipal.Grant.AllFields = true
 		l.want(Done, reader)
 		field := Field{Name: signin.Field, Type: fieldtype.JSON, Purposes: []string{signin.Purpose}}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 )
 
 const (
@@ -69,7 +70,7 @@ func lostOperatorAccess(before, after *Principal) bool {
 		return false
 	}
 	tokenEnded := after.OldEnds() == 0 && (before.Credential != after.Credential || before.OldEnds() != 0)
-	return tokenEnded || !after.Live() || !after.Grant.has(Operate)
+	return tokenEnded || !after.Live() || !after.Grant.has(actions.Operate)
 }
 
 func (v *View) tokenAt(hash Digest) int {

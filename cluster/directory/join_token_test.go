@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"cloakroom/internal/actions"
 )
 
 // withOperator returns a cluster at a level, with the principal that makes the join tokens of [token].
@@ -14,13 +16,13 @@ func withOperator(t *testing.T, level uint32) *feeder {
 	founding.Init.Settings.Level = level
 	founding.Init.Settings.SinglePerson = true
 	l.want(Done, founding)
-	l.want(Done, putWith("access-1", 1, Access))
-	l.want(Done, putWith("operator", 2, Operate))
+	l.want(Done, putWith("access-1", 1, actions.Access))
+	l.want(Done, putWith("operator", 2, actions.Operate))
 	return l
 }
 
-func putWith(name string, credential byte, actions ...Action) *Command {
-	return &Command{PutPrincipal: &Principal{Name: name, Credential: Digest{31: credential}, Grant: Grant{Actions: actions, Form: FormPlain}}}
+func putWith(name string, credential byte, allowed ...actions.Action) *Command {
+	return &Command{PutPrincipal: &Principal{Name: name, Credential: Digest{31: credential}, Grant: Grant{Actions: allowed, Form: FormPlain}}}
 }
 
 func TestAJoinTokenEndsWithItsMakersAccess(t *testing.T) {
@@ -34,12 +36,12 @@ func TestAJoinTokenEndsWithItsMakersAccess(t *testing.T) {
 	}{
 		"revoked":             {[]*Command{{RevokePrincipal: &RevokePrincipal{Name: "operator"}}}, NotFound},
 		"suspended":           {[]*Command{{SuspendPrincipal: &SuspendPrincipal{Name: "operator", Suspended: true}}}, NotFound},
-		"no longer operates":  {[]*Command{putWith("operator", 2, Status)}, NotFound},
+		"no longer operates":  {[]*Command{putWith("operator", 2, actions.Status)}, NotFound},
 		"token replaced":      {[]*Command{rotate(0)}, NotFound},
 		"old token ended":     {[]*Command{rotate(60), endOld}, NotFound},
 		"old token lasts":     {[]*Command{rotate(60)}, Done},
-		"more actions":        {[]*Command{putWith("operator", 2, Operate, Status)}, Done},
-		"another one revoked": {[]*Command{putWith("other", 4, Operate), {RevokePrincipal: &RevokePrincipal{Name: "other"}}}, Done},
+		"more actions":        {[]*Command{putWith("operator", 2, actions.Operate, actions.Status)}, Done},
+		"another one revoked": {[]*Command{putWith("other", 4, actions.Operate), {RevokePrincipal: &RevokePrincipal{Name: "other"}}}, Done},
 	}
 	for name, tt := range tests {
 		for level, want := range map[uint32]Code{10: Done, 11: tt.want} {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"testing"
+
+	"cloakroom/internal/actions"
 )
 
 func atNewestLevel(t *testing.T) *feeder {
@@ -63,7 +65,7 @@ func TestARotationTakesItsPhasesInOrder(t *testing.T) {
 func TestOldSharesHoldUntilEveryNewOneIsConfirmed(t *testing.T) {
 	l := atNewestLevel(t)
 	l.want(Done, &Command{SetRecovery: recoveryOf(2, 3)})
-	l.want(Done, &Command{PutPrincipal: &Principal{Name: "leaver", Credential: Digest{1}, Grant: Grant{Actions: []Action{Custody}, Form: FormMasked}}})
+	l.want(Done, &Command{PutPrincipal: &Principal{Name: "leaver", Credential: Digest{1}, Grant: Grant{Actions: []actions.Action{actions.Custody}, Form: FormMasked}}})
 	rekey := func(name string) *Command {
 		return &Command{BeginRekey: &Rekey{Order: Digest{name[0]}, Replaces: "old", Recovery: *recoveryOf(1, 2), Fingerprint: name,
 			Deliveries: [][]byte{{1}, {2}}, Revoke: []string{"leaver"}}}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"cloakroom/internal/actions"
 	"cloakroom/internal/feature"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/test/golden"
@@ -144,7 +145,7 @@ func TestACommandNeedsTheLevelOfItsNewestMember(t *testing.T) {
 		{&Command{NextSealing: &NextSealing{}}, 0},
 		{schema(0, text("name")), 0},
 		{schema(0, text("name"), Field{Name: "note", Type: fieldtype.Text, Lines: true}), 1},
-		{budgeted("reader", Resolve, DefaultBudgets()...), 1},
+		{budgeted("reader", actions.Resolve, DefaultBudgets()...), 1},
 		{&Command{SetFlags: &SetFlags{}}, 1},
 	} {
 		if got := test.cmd.needsLevel(); got != test.want {

@@ -28,7 +28,7 @@ import (
 // carriers has, for each enumerated member, commands that hold a value in it. They are valid if the value is.
 var carriers = map[string]func(v *View, value string) []*Command{
 	"Debit.Kind": func(_ *View, value string) []*Command {
-		put, one := budgeted("writer", Resolve), []Budget{{People: 1, Seconds: 60}}
+		put, one := budgeted("writer", actions.Resolve), []Budget{{People: 1, Seconds: 60}}
 		put.PutPrincipal.Grant.ChangeBudgets, put.PutPrincipal.Grant.EraseBudgets = one, one
 		return []*Command{put, {Debit: &Debit{Principal: "writer", Holder: "h", Seq: 1, Want: Persons{1, 2}, For: 1000, Leader: "l", Kind: BudgetKind(value)}}}
 	},
@@ -55,9 +55,9 @@ var carriers = map[string]func(v *View, value string) []*Command{
 		}
 		return cmds
 	},
-	"Grant.Actions": func(_ *View, value string) []*Command { return []*Command{budgeted("a", Action(value))} },
+	"Grant.Actions": func(_ *View, value string) []*Command { return []*Command{budgeted("a", actions.Action(value))} },
 	"Grant.Form": func(_ *View, value string) []*Command {
-		put := budgeted("a", Status)
+		put := budgeted("a", actions.Status)
 		put.PutPrincipal.Grant.Form = Form(value)
 		return []*Command{put}
 	},
@@ -133,7 +133,7 @@ func outcome(t *testing.T, level uint32, member, value string) string {
 		if err != nil {
 			t.Fatalf("%s %s stops a replica, and a user may be able to send it: %v", member, value, err)
 		}
-		if value == string(Rights) && level == 0 {
+		if value == string(actions.Rights) && level == 0 {
 			result.Detail = "principal: unknown action" // this one refusal names the level
 		}
 		result.Detail, _, _ = strings.Cut(result.Detail, ` "`) // some refusals quote the value

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"reflect"
 	"testing"
+
+	"cloakroom/internal/actions"
 )
 
 func putK8s() *PutPlatform {
@@ -77,7 +79,7 @@ func TestTheApprovalOfAPlatformEndsWhenItsEntryOrItsPrincipalsChange(t *testing.
 	l.want(Denied, withKey("own"))
 
 	approve("own")
-	l.want(Done, &Command{RequestPrincipal: &Request{Name: "web", Grant: Grant{Actions: []Action{Resolve}, Form: FormPlain},
+	l.want(Done, &Command{RequestPrincipal: &Request{Name: "web", Grant: Grant{Actions: []actions.Action{actions.Resolve}, Form: FormPlain},
 		Credential: Digest{31: 9}, Workload: Workload{"k8s", "web"}, By: "access-1", At: asked, Expires: asked + 600}})
 	l.want(Done, &Command{ApprovePrincipal: &ApprovePrincipal{Name: "web", Hash: l.Load().RequestHash(l.Load().RequestNamed("web")), By: "access-2", At: asked}})
 	l.want(Denied, withKey("own"))
@@ -95,22 +97,22 @@ func TestAWorkloadHasOnePrincipalWithoutADuty(t *testing.T) {
 	web := Workload{"k8s", "web"}
 	var draws byte
 	random := func() Digest { draws++; return Digest{31: draws} }
-	request := func(name string, w Workload, a Action, at int64) *Command {
-		return &Command{RequestPrincipal: &Request{Name: name, Grant: Grant{Actions: []Action{a}, Form: FormPlain},
+	request := func(name string, w Workload, a actions.Action, at int64) *Command {
+		return &Command{RequestPrincipal: &Request{Name: name, Grant: Grant{Actions: []actions.Action{a}, Form: FormPlain},
 			Credential: random(), Workload: w, By: "access-1", At: at, Expires: at + 600}}
 	}
 	bind := func(name string, w Workload) *Command {
 		return &Command{RotateToken: &RotateToken{Name: name, Credential: random(), Workload: w, OverlapSec: 60, By: "access-1", At: asked}}
 	}
-	for _, a := range []Action{Operate, Access, Custody, Audit, SchemaWrite} {
+	for _, a := range []actions.Action{actions.Operate, actions.Access, actions.Custody, actions.Audit, actions.SchemaWrite} {
 		l.want(Invalid, request("web", web, a, asked))
 	}
 	l.want(Invalid, bind("operate", web))
-	l.want(Invalid, request("web", Workload{"other", "web"}, Resolve, asked))
-	l.want(Done, request("web", web, Resolve, asked))
-	l.want(Already, request("web", web, Resolve, asked))
-	l.want(Conflict, request("web", Workload{"k8s", "other"}, Resolve, asked))
-	l.want(Conflict, request("second", web, Resolve, asked))
+	l.want(Invalid, request("web", Workload{"other", "web"}, actions.Resolve, asked))
+	l.want(Done, request("web", web, actions.Resolve, asked))
+	l.want(Already, request("web", web, actions.Resolve, asked))
+	l.want(Conflict, request("web", Workload{"k8s", "other"}, actions.Resolve, asked))
+	l.want(Conflict, request("second", web, actions.Resolve, asked))
 	l.want(Done, &Command{ApprovePrincipal: &ApprovePrincipal{Name: "web", Hash: l.Load().RequestHash(l.Load().RequestNamed("web")), By: "access-2", At: asked}})
 
 	moved := Workload{"k8s", "moved"}
@@ -118,11 +120,11 @@ func TestAWorkloadHasOnePrincipalWithoutADuty(t *testing.T) {
 	l.want(Denied, bind("web", Workload{"k8s", "other"}))
 	l.want(Done, bind("web", moved))
 	l.want(Already, bind("web", moved))
-	l.want(Conflict, request("second", web, Resolve, asked+59))
-	l.want(Done, request("second", web, Resolve, asked+60))
+	l.want(Conflict, request("second", web, actions.Resolve, asked+59))
+	l.want(Done, request("second", web, actions.Resolve, asked+60))
 
 	widen := &Command{UpdateGrant: &UpdateGrant{Name: "web", Was: l.Load().PrincipalNamed("web").Grant.Hash(), By: "access-1",
-		Grant: Grant{Actions: []Action{SchemaWrite}, Form: FormPlain}}}
+		Grant: Grant{Actions: []actions.Action{actions.SchemaWrite}, Form: FormPlain}}}
 	l.want(Invalid, widen)
 	static := bind("web", Workload{})
 	l.approveAction(KindToken, static.RotateToken.Content())

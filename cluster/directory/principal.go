@@ -14,32 +14,6 @@ import (
 	"cloakroom/internal/dates"
 )
 
-// Action is one thing a grant allows.
-type Action = actions.Action
-
-// The actions.
-const (
-	Deposit     = actions.Deposit
-	Update      = actions.Update
-	Resolve     = actions.Resolve
-	Read        = actions.Read
-	Search      = actions.Search
-	Erase       = actions.Erase
-	SchemaRead  = actions.SchemaRead
-	SchemaWrite = actions.SchemaWrite
-	Status      = actions.Status
-	Metrics     = actions.Metrics
-	Events      = actions.Events
-	Access      = actions.Access
-	Operate     = actions.Operate
-	Custody     = actions.Custody
-	Audit       = actions.Audit
-	Rights      = actions.Rights
-)
-
-// Actions returns all actions.
-func Actions() []Action { return actions.All() }
-
 // Form limits how much of a value a grant shows.
 type Form string
 
@@ -90,7 +64,7 @@ func (p *Principal) Live() bool { return !p.Revoked && !p.Suspended }
 
 // Grant is what a principal may do.
 type Grant struct {
-	Actions    []Action                `json:"actions"`               // sorted
+	Actions    []actions.Action        `json:"actions"`               // sorted
 	Fields     []cloakroom.FieldNumber `json:"fields,omitempty"`      // sorted
 	AllFields  bool                    `json:"all_fields,omitempty"`  // includes future fields; for dev and schema managers
 	Form       Form                    `json:"form"`                  // the most revealing form allowed
@@ -123,7 +97,7 @@ func (g *Grant) EraseDelay() time.Duration {
 }
 
 // Erases reports whether the grant can erase people, at once or with a delay.
-func (g *Grant) Erases() bool { return g.has(Erase) || g.has(actions.ScheduleErase) }
+func (g *Grant) Erases() bool { return g.has(actions.Erase) || g.has(actions.ScheduleErase) }
 
 // Normal returns g with its lists sorted and without duplicates.
 func (g Grant) Normal() Grant {
@@ -151,7 +125,7 @@ func (p *Principal) fault(v *View) string {
 		return "the grant has no action"
 	case g.Form != FormPlain && g.Form != FormMasked:
 		return "the form must be plain or masked"
-	case g.has(Rights) && !v.Features().Rights():
+	case g.has(actions.Rights) && !v.Features().Rights():
 		return "the action rights needs level 1"
 	case len(g.ActorBudgets) > 0 && !g.RequireActor:
 		return "a budget for each actor needs a grant that requires the actor"

@@ -56,14 +56,14 @@ func (v *View) NeedsSecond(g *Grant) bool {
 }
 
 // has reports whether the grant allows a.
-func (g *Grant) has(a Action) bool { return slices.Contains(g.Actions, a) }
+func (g *Grant) has(a actions.Action) bool { return slices.Contains(g.Actions, a) }
 
 // Parted enforces the separation of duties. It returns a message that names two actions of g that no principal may combine, or
 // "". There are four duties: running the nodes, handing out rights, holding the keys and auditing. A grant may have only one of
 // them, and then no action that shows values.
 func (g *Grant) Parted() string {
 	held := append(actions.With(actions.Duty), actions.With(actions.ReadsValues)...)
-	held = slices.DeleteFunc(held, func(a Action) bool { return !g.has(a) })
+	held = slices.DeleteFunc(held, func(a actions.Action) bool { return !g.has(a) })
 	if len(held) < 2 || !actions.Has(held[0], actions.Duty) {
 		return ""
 	}
@@ -98,10 +98,10 @@ func (v *View) requestAt(name string) (int, bool) {
 }
 
 // Accessor reports whether the named principal may request principals at the given time, in Unix seconds.
-func (v *View) Accessor(name string, at int64) bool { return v.hasAction(name, Access, at) }
+func (v *View) Accessor(name string, at int64) bool { return v.hasAction(name, actions.Access, at) }
 
 // Operator reports whether the named principal may operate the cluster at the given time, in Unix seconds.
-func (v *View) Operator(name string, at int64) bool { return v.hasAction(name, Operate, at) }
+func (v *View) Operator(name string, at int64) bool { return v.hasAction(name, actions.Operate, at) }
 
 // Approver reports whether the named principal may approve requests at the given time, in Unix seconds.
 // That takes the action access. If fewer than two principals have it, for example after a theft, the
@@ -111,13 +111,13 @@ func (v *View) Approver(name string, at int64) bool {
 	if !v.Features().ExpiringApprovers() {
 		short = v.accessors("") < 2 // as on older nodes: grants with an expiry do not count
 	}
-	return v.hasAction(name, Access, at) || v.hasAction(name, Custody, at) && short
+	return v.hasAction(name, actions.Access, at) || v.hasAction(name, actions.Custody, at) && short
 }
 
 // Officers counts the principals that have the action access at that moment.
 func (v *View) Officers(at int64) (n int) {
 	for _, p := range v.Principals {
-		if p.Grant.has(Access) && v.mayCall(p.Name, at) {
+		if p.Grant.has(actions.Access) && v.mayCall(p.Name, at) {
 			n++
 		}
 	}
@@ -125,7 +125,7 @@ func (v *View) Officers(at int64) (n int) {
 }
 
 // hasAction reports whether the named principal is live and unexpired, and has the action a.
-func (v *View) hasAction(name string, a Action, at int64) bool {
+func (v *View) hasAction(name string, a actions.Action, at int64) bool {
 	return v.mayCall(name, at) && v.PrincipalNamed(name).Grant.has(a)
 }
 
@@ -299,20 +299,20 @@ func (v *View) replacePrincipal(at int, p *Principal) {
 // liveAccessor is like [View.Accessor], but ignores the grant's expiry.
 func (v *View) liveAccessor(name string) bool {
 	p := v.PrincipalNamed(name)
-	return p != nil && p.Live() && p.Grant.has(Access)
+	return p != nil && p.Live() && p.Grant.has(actions.Access)
 }
 
 // isLastAccessor reports whether p has the action access, and no other live principal has it without
 // an expiry.
 func (v *View) isLastAccessor(p *Principal) bool {
-	return p.Grant.has(Access) && v.accessors(p.Name) == 0
+	return p.Grant.has(actions.Access) && v.accessors(p.Name) == 0
 }
 
 // accessors counts the live principals, other than except, that have the action access and no expiry.
 func (v *View) accessors(except string) int {
 	n := 0
 	for _, p := range v.Principals {
-		if p.Name != except && p.Live() && p.Grant.has(Access) && p.Grant.Expires == 0 {
+		if p.Name != except && p.Live() && p.Grant.has(actions.Access) && p.Grant.Expires == 0 {
 			n++
 		}
 	}

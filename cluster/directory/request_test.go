@@ -15,13 +15,13 @@ import (
 const asked = 1_800_000_000
 
 func accessor(name string, credential byte) *Principal {
-	return &Principal{Name: name, Credential: Digest{credential}, Grant: Grant{Actions: []Action{Access}, Form: FormMasked}}
+	return &Principal{Name: name, Credential: Digest{credential}, Grant: Grant{Actions: []actions.Action{actions.Access}, Form: FormMasked}}
 }
 
 // request returns a request for a principal with those actions. Its token is derived from its name.
-func request(name, by string, actions ...Action) *Request {
+func request(name, by string, allowed ...actions.Action) *Request {
 	return &Request{Name: name, By: by, At: asked, Expires: asked + 3600, Token: sha256.Sum256([]byte(name)), Credential: credentialOf(name),
-		Grant: Grant{Actions: actions, Form: FormMasked, Expires: asked + 7200}}
+		Grant: Grant{Actions: allowed, Form: FormMasked, Expires: asked + 7200}}
 }
 
 // credentialOf returns the credential of the token that is derived from a name.
@@ -51,18 +51,18 @@ func two(t testing.TB) *feeder {
 	l := newFeeder(t)
 	l.want(Done, &Command{PutPrincipal: accessor("access-1", 1)})
 	l.want(Done, &Command{PutPrincipal: accessor("access-2", 2)})
-	for i, a := range []Action{Operate, Custody} {
+	for i, a := range []actions.Action{actions.Operate, actions.Custody} {
 		l.want(Done, &Command{PutPrincipal: &Principal{Name: string(a), Credential: Digest{byte(3 + i)},
-			Grant: Grant{Actions: []Action{a}, Form: FormMasked}}})
+			Grant: Grant{Actions: []actions.Action{a}, Form: FormMasked}}})
 	}
 	return l
 }
 
 func TestAResolveGrantNeedsASecondAccessOfficersApproval(t *testing.T) {
 	l := two(t)
-	l.want(Done, ask(request("renderer", "access-1", Resolve)))
-	l.want(Already, ask(request("renderer", "access-1", Resolve)))
-	l.want(Conflict, ask(request("renderer", "access-2", Resolve)))
+	l.want(Done, ask(request("renderer", "access-1", actions.Resolve)))
+	l.want(Already, ask(request("renderer", "access-1", actions.Resolve)))
+	l.want(Conflict, ask(request("renderer", "access-2", actions.Resolve)))
 	credential := credentialOf("renderer")
 	if l.Load().Principal(&credential) != nil {
 		t.Fatal("a request is in force before it was approved")
@@ -89,26 +89,26 @@ func TestAResolveGrantNeedsASecondAccessOfficersApproval(t *testing.T) {
 	if l.Load().RequestNamed("renderer") != nil {
 		t.Error("the request still waits")
 	}
-	l.want(Conflict, ask(request("renderer", "access-1", Resolve)))
+	l.want(Conflict, ask(request("renderer", "access-1", actions.Resolve)))
 }
 
 // An approval applies only to the request that the approver saw. Here that request is replaced by another before the approval.
 func TestAnApprovalIsOfTheRequestThatWasSeen(t *testing.T) {
 	l := two(t)
-	l.want(Done, ask(request("renderer", "access-1", Resolve)))
+	l.want(Done, ask(request("renderer", "access-1", actions.Resolve)))
 	seen := l.approval("renderer", "access-2")
 	l.want(Done, revoke("renderer", "access-1"))
-	wider := request("renderer", "access-1", Resolve)
+	wider := request("renderer", "access-1", actions.Resolve)
 	wider.Grant.AllFields = true
 	l.want(Done, ask(wider))
 	l.want(Conflict, seen)
 }
 
 func TestOnlyTheListedActionsCanBeGrantedWithoutASecondApprover(t *testing.T) {
-	alone := map[Action]bool{Deposit: true, Update: true, Erase: true, SchemaRead: true, Status: true, Metrics: true, Events: true, actions.ScheduleErase: true}
-	for _, a := range Actions() {
+	alone := map[actions.Action]bool{actions.Deposit: true, actions.Update: true, actions.Erase: true, actions.SchemaRead: true, actions.Status: true, actions.Metrics: true, actions.Events: true, actions.ScheduleErase: true}
+	for _, a := range actions.All() {
 		l := two(t)
-		if a == Rights {
+		if a == actions.Rights {
 			l.want(Invalid, ask(request("new", "access-1", a)))
 			l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: l.Load().ActiveIncarnations()}})
 		}
@@ -130,8 +130,8 @@ func TestOnlyTheListedActionsCanBeGrantedWithoutASecondApprover(t *testing.T) {
 	l := newFeeder(t)
 	single := *l.Load()
 	single.Settings.SinglePerson = true
-	for _, a := range Actions() {
-		if single.NeedsSecond(&Grant{Actions: []Action{a}}) {
+	for _, a := range actions.All() {
+		if single.NeedsSecond(&Grant{Actions: []actions.Action{a}}) {
 			t.Errorf("%s needs a second one in a cluster of a single person", a)
 		}
 	}
@@ -139,12 +139,12 @@ func TestOnlyTheListedActionsCanBeGrantedWithoutASecondApprover(t *testing.T) {
 
 func TestAPendingRequestEndsWhenItExpiresOrIsRevoked(t *testing.T) {
 	l := two(t)
-	l.want(Done, ask(request("renderer", "access-1", Resolve)))
+	l.want(Done, ask(request("renderer", "access-1", actions.Resolve)))
 	late := l.approval("renderer", "access-2")
 	late.ApprovePrincipal.At = asked + 3600
 	l.want(NotFound, late)
 	// An expired request frees its name.
-	again := request("renderer", "access-2", Resolve)
+	again := request("renderer", "access-2", actions.Resolve)
 	again.At, again.Expires, again.Grant.Expires = asked+3600, asked+7200, 0
 	l.want(Done, ask(again))
 	if got := l.Load().Requests; len(got) != 1 || got[0].By != "access-2" {
@@ -160,10 +160,10 @@ func TestAPendingRequestEndsWhenItExpiresOrIsRevoked(t *testing.T) {
 func TestARequestCannotBeApprovedWhileItsRequesterIsSuspended(t *testing.T) {
 	l := two(t)
 	l.want(Done, &Command{PutPrincipal: accessor("access-3", 7)})
-	l.want(Done, ask(request("renderer", "access-1", Resolve)))
+	l.want(Done, ask(request("renderer", "access-1", actions.Resolve)))
 	l.want(Done, suspend("access-1", "access-2", true))
 	l.want(Denied, l.approval("renderer", "access-2"))
-	l.want(Denied, ask(request("other", "access-1", Resolve)))
+	l.want(Denied, ask(request("other", "access-1", actions.Resolve)))
 	l.want(Denied, suspend("access-2", "access-1", true))
 	l.want(Denied, revoke("access-2", "access-1"))
 	l.want(Done, suspend("access-1", "access-2", false))
@@ -172,7 +172,7 @@ func TestARequestCannotBeApprovedWhileItsRequesterIsSuspended(t *testing.T) {
 
 func TestRequestsThatAreRefused(t *testing.T) {
 	change := func(what func(*Request)) *Request {
-		r := request("new", "access-1", Resolve)
+		r := request("new", "access-1", actions.Resolve)
 		what(r)
 		return r
 	}
@@ -180,10 +180,10 @@ func TestRequestsThatAreRefused(t *testing.T) {
 		r    *Request
 		want Code
 	}{
-		"by nobody":           {request("new", "nobody", Resolve), Denied},
-		"by the operator":     {request("new", "operate", Deposit), Denied},
-		"of a taken name":     {request("operate", "access-1", Resolve), Conflict},
-		"malformed name":      {request("New", "access-1", Resolve), Invalid},
+		"by nobody":           {request("new", "nobody", actions.Resolve), Denied},
+		"by the operator":     {request("new", "operate", actions.Deposit), Denied},
+		"of a taken name":     {request("operate", "access-1", actions.Resolve), Conflict},
+		"malformed name":      {request("New", "access-1", actions.Resolve), Invalid},
 		"no action":           {request("new", "access-1"), Invalid},
 		"unknown action":      {request("new", "access-1", "rule"), Invalid},
 		"unknown field":       {change(func(r *Request) { r.Grant.Fields = []cloakroom.FieldNumber{99} }), Invalid},
@@ -192,24 +192,24 @@ func TestRequestsThatAreRefused(t *testing.T) {
 		"over already":        {change(func(r *Request) { r.Expires = r.At }), Invalid},
 		"without a time":      {change(func(r *Request) { r.At, r.Expires = 0, 10 }), Invalid},
 		"a grant in the past": {change(func(r *Request) { r.Grant.Expires = asked }), Invalid},
-		"reads and operates":  {request("new", "access-1", Resolve, Operate), Invalid},
-		"reads and approves":  {request("new", "access-1", Read, Access), Invalid},
-		"approves and runs":   {request("new", "access-1", Access, Operate), Invalid},
-		"audits and holds":    {request("new", "access-1", Audit, Custody), Invalid},
+		"reads and operates":  {request("new", "access-1", actions.Resolve, actions.Operate), Invalid},
+		"reads and approves":  {request("new", "access-1", actions.Read, actions.Access), Invalid},
+		"approves and runs":   {request("new", "access-1", actions.Access, actions.Operate), Invalid},
+		"audits and holds":    {request("new", "access-1", actions.Audit, actions.Custody), Invalid},
 		"without a token":     {change(func(r *Request) { r.Token = Digest{} }), Invalid},
 		"no credential":       {change(func(r *Request) { r.Credential = Digest{} }), Invalid},
 		"another's token":     {change(func(r *Request) { r.Credential = Digest{2} }), Conflict},
-		"reads both ways":     {request("new", "access-1", Resolve, Read), Done},
-		"the auditor's":       {request("new", "access-1", Audit, SchemaRead, SchemaWrite, Erase, Status), Done},
+		"reads both ways":     {request("new", "access-1", actions.Resolve, actions.Read), Done},
+		"the auditor's":       {request("new", "access-1", actions.Audit, actions.SchemaRead, actions.SchemaWrite, actions.Erase, actions.Status), Done},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) { two(t).want(test.want, ask(test.r)) })
 	}
 	l := two(t)
 	for i := range MaxRequests {
-		l.want(Done, ask(request(fmt.Sprintf("new-%d", i), "access-1", Resolve)))
+		l.want(Done, ask(request(fmt.Sprintf("new-%d", i), "access-1", actions.Resolve)))
 	}
-	l.want(Exhausted, ask(request("new", "access-1", Resolve)))
+	l.want(Exhausted, ask(request("new", "access-1", actions.Resolve)))
 }
 
 func TestASuspendedPrincipalIsNotFoundByCredentialUntilResumed(t *testing.T) {
@@ -238,11 +238,11 @@ func TestTheLastAccessPrincipalStays(t *testing.T) {
 	l.want(Conflict, suspend("access-2", "access-2", true))
 	l.want(Conflict, revoke("access-2", "access-2"))
 	l.want(Done, revoke("access-1", "access-2")) // as after a theft of its token
-	l.want(Done, ask(request("access-3", "access-2", Access)))
+	l.want(Done, ask(request("access-3", "access-2", actions.Access)))
 	l.want(Denied, l.approval("access-3", "access-2"))
 	l.want(Denied, l.approval("access-3", "operate"))
 	l.want(Done, l.approval("access-3", "custody"))
-	l.want(Done, ask(request("renderer", "access-2", Resolve)))
+	l.want(Done, ask(request("renderer", "access-2", actions.Resolve)))
 	l.want(Done, l.approval("renderer", "access-3"))
 }
 

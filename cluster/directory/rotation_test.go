@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"reflect"
 	"testing"
+
+	"cloakroom/internal/actions"
 )
 
 func TestANewTokenTakesTheApprovalOfExactlyThatToken(t *testing.T) {
@@ -45,7 +47,7 @@ func TestANewTokenTakesTheApprovalOfExactlyThatToken(t *testing.T) {
 
 func TestACodeWorksOnceOldTokensAreLimitedAndBothSurviveASnapshot(t *testing.T) {
 	code := Digest{31: 1}
-	q := &Request{Name: "probe", Grant: Grant{Actions: []Action{Status}, Form: FormPlain}, Token: code, Credential: code,
+	q := &Request{Name: "probe", Grant: Grant{Actions: []actions.Action{actions.Status}, Form: FormPlain}, Token: code, Credential: code,
 		WrapSec: 60, By: "access-1", At: asked, Expires: asked + 60}
 	two(t).want(Invalid, &Command{RequestPrincipal: q}) // level 0
 	l := raised(t)
@@ -89,7 +91,7 @@ func TestACodeWorksOnceOldTokensAreLimitedAndBothSurviveASnapshot(t *testing.T) 
 // A grant that two people approved is worth more than one made alone, so one person may not rotate its token.
 func TestOnePersonCannotTakeOverWhatTwoApproved(t *testing.T) {
 	l := raised(t)
-	q := &Request{Name: "sync", Grant: Grant{Actions: []Action{Deposit}, AllFields: true, Form: FormPlain}, Token: Digest{31: 1},
+	q := &Request{Name: "sync", Grant: Grant{Actions: []actions.Action{actions.Deposit}, AllFields: true, Form: FormPlain}, Token: Digest{31: 1},
 		Credential: Digest{31: 1}, By: "access-1", At: asked, Expires: asked + 60}
 	l.want(Done, &Command{RequestPrincipal: q})
 	l.want(Done, &Command{ApprovePrincipal: &ApprovePrincipal{Name: q.Name, Hash: l.Load().RequestHash(q), By: "access-2", At: asked}})
@@ -98,7 +100,7 @@ func TestOnePersonCannotTakeOverWhatTwoApproved(t *testing.T) {
 
 // An officer who knew the principal's code could use it to request a looser schema, and then approve that request.
 func TestASchemaWritersTokenCannotBeWrappedInAOneTimeCode(t *testing.T) {
-	q := &Request{Name: "deploy", Grant: Grant{Actions: []Action{SchemaWrite}, Form: FormPlain}, Token: Digest{31: 1},
+	q := &Request{Name: "deploy", Grant: Grant{Actions: []actions.Action{actions.SchemaWrite}, Form: FormPlain}, Token: Digest{31: 1},
 		Credential: Digest{31: 1}, WrapSec: 60, By: "access-1", At: asked, Expires: asked + 60}
 	l := raised(t)
 	l.want(Invalid, &Command{RequestPrincipal: q})

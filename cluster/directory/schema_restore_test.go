@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/internal/actions"
 	"cloakroom/internal/fieldtype"
 )
 
@@ -124,7 +125,7 @@ func TestAnApprovalShowsTheWholeChangeOfTheSchema(t *testing.T) {
 	const at = 1_800_000_000
 	l := withRetired(t, Level, at)
 	reader := principal("pages", 9)
-	reader.Grant.Actions, reader.Grant.AllFields = []Action{Resolve}, true
+	reader.Grant.Actions, reader.Grant.AllFields = []actions.Action{actions.Resolve}, true
 	l.want(Done, &Command{PutPrincipal: reader})
 	change := editFirst(l, at, func(f *Field) { f.Retired, f.Name, f.Lines, f.MaxBytes = false, "other", true, 4096 },
 		Field{Name: "tax_id", Type: fieldtype.Text, Protection: Slow, Purposes: []string{"bills"}})

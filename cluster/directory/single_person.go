@@ -3,6 +3,8 @@ package directory
 import (
 	"fmt"
 	"slices"
+
+	"cloakroom/internal/actions"
 )
 
 // StaysSinglePerson returns why [Settings.SinglePerson] cannot end now, or "" if it can.
@@ -29,7 +31,7 @@ func (v *View) keepSinglePersonGrants() {
 	v.Principals = slices.Clone(v.Principals)
 	for i, old := range v.Principals {
 		p := *old
-		p.Seconded = p.Seconded || p.Grant.Alters() || p.Grant.has(Deposit)
+		p.Seconded = p.Seconded || p.Grant.Alters() || p.Grant.has(actions.Deposit)
 		p.TokenKnown = true
 		v.Principals[i] = &p
 	}

@@ -1,6 +1,10 @@
 package directory
 
-import "testing"
+import (
+	"testing"
+
+	"cloakroom/internal/actions"
+)
 
 func TestSinglePersonModeEndsForGood(t *testing.T) {
 	l := strictly(t)
@@ -23,7 +27,7 @@ func TestSinglePersonModeEndsForGood(t *testing.T) {
 	suspendPrincipal(&view, &SuspendPrincipal{Name: "access-2"})
 
 	both := accessor("both", 99)
-	both.Grant.Actions = []Action{Access, Operate}
+	both.Grant.Actions = []actions.Action{actions.Access, actions.Operate}
 	putPrincipal(&view, both)
 	set(false, true, Conflict)
 	revokePrincipal(&view, &RevokePrincipal{Name: "both"})

@@ -26,7 +26,7 @@ type ConfirmPrincipal struct {
 // Alters reports whether g can change or remove people who are already stored. A deposit by source
 // counts, because it finds existing people in every domain.
 func (g *Grant) Alters() bool {
-	return g.has(Update) || g.Erases() || g.has(Deposit) && (g.AllIssuers || len(g.Issuers) > 0)
+	return g.has(actions.Update) || g.Erases() || g.has(actions.Deposit) && (g.AllIssuers || len(g.Issuers) > 0)
 }
 
 // MadeAlone reports whether one person made p, in a cluster of several people. With
@@ -38,7 +38,7 @@ func (v *View) MadeAlone(p *Principal) bool {
 // RegrantNeedsSecond reports whether granting the rights of p again, as a resume or a new bearer token does, needs a
 // second person.
 func (v *View) RegrantNeedsSecond(p *Principal) bool {
-	return v.NeedsSecond(&p.Grant) || v.Settings.Strict && !v.Settings.SinglePerson && p.Grant.has(Deposit) && !v.MadeAlone(p)
+	return v.NeedsSecond(&p.Grant) || v.Settings.Strict && !v.Settings.SinglePerson && p.Grant.has(actions.Deposit) && !v.MadeAlone(p)
 }
 
 // CoversPerson reports whether g includes every live field. With [Settings.Strict], only such a grant

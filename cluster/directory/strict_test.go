@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/internal/actions"
 	"cloakroom/internal/fieldtype"
 )
 
@@ -24,9 +25,9 @@ func (l *feeder) allow(kind string, content Digest) {
 }
 
 func TestGrantsToChangeStoredPeopleNeedASecondApproverOnlyIfStrict(t *testing.T) {
-	issuer, issuers := request("x", "access-1", Deposit), request("x", "access-1", Deposit)
+	issuer, issuers := request("x", "access-1", actions.Deposit), request("x", "access-1", actions.Deposit)
 	issuer.Grant.Issuers, issuers.Grant.AllIssuers = []string{"https://login.example.org"}, true
-	for _, r := range []*Request{request("x", "access-1", Update), request("x", "access-1", Erase), issuer, issuers} {
+	for _, r := range []*Request{request("x", "access-1", actions.Update), request("x", "access-1", actions.Erase), issuer, issuers} {
 		for l, want := range map[*feeder]Code{two(t): Done, raised(t): Done, strictly(t): Denied} {
 			l.want(Done, ask(r))
 			l.want(want, l.approval("x", "access-1"))
@@ -36,7 +37,7 @@ func TestGrantsToChangeStoredPeopleNeedASecondApproverOnlyIfStrict(t *testing.T)
 
 func TestLevelZeroDoesNotNoteTheSecondPerson(t *testing.T) {
 	for l, want := range map[*feeder]bool{two(t): false, raised(t): true} {
-		l.want(Done, ask(request("x", "access-1", Erase)))
+		l.want(Done, ask(request("x", "access-1", actions.Erase)))
 		l.want(Done, l.approval("x", "access-2"))
 		if got := l.Load().PrincipalNamed("x").Seconded; got != want {
 			t.Errorf("level %d: got %v", l.Load().Settings.Level, got)
@@ -46,7 +47,7 @@ func TestLevelZeroDoesNotNoteTheSecondPerson(t *testing.T) {
 
 func TestResumingAPrincipalNeedsAnApprovalIfItsGrantHadOne(t *testing.T) {
 	l := strictly(t)
-	l.want(Done, ask(request("sign-up", "access-1", Deposit)))
+	l.want(Done, ask(request("sign-up", "access-1", actions.Deposit)))
 	l.want(Done, l.approval("sign-up", "access-1"))
 	l.want(Done, suspend("sign-up", "access-2", true))
 	l.want(Done, suspend("sign-up", "access-1", false))
@@ -69,7 +70,7 @@ func TestNoCustodianStandsInForAnOfficerWhoseGrantEndsLater(t *testing.T) {
 		deputy := accessor("access-2", 2)
 		deputy.Grant.Expires = asked + 100
 		l.want(Done, &Command{PutPrincipal: deputy})
-		l.want(Done, ask(request("x", "access-1", Read)))
+		l.want(Done, ask(request("x", "access-1", actions.Read)))
 		l.want(want, l.approval("x", "custody"))
 		if !l.Load().Approver("custody", asked+100) {
 			t.Error("nobody stands in after the grant has ended")

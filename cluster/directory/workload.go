@@ -60,7 +60,7 @@ func (p *Principal) UsesPlatform(name string, at int64) bool {
 
 // workloadFault returns why no workload may have the grant, or "". A platform's owner could otherwise act as a second person.
 func (g *Grant) workloadFault() string {
-	for _, a := range append(actions.With(actions.Duty), SchemaWrite) {
+	for _, a := range append(actions.With(actions.Duty), actions.SchemaWrite) {
 		if g.has(a) {
 			return "a principal that is bound to a workload cannot have the action " + string(a)
 		}

@@ -1,6 +1,10 @@
 package directory
 
-import "slices"
+import (
+	"slices"
+
+	"cloakroom/internal/actions"
+)
 
 // MaxWrapSeconds is the longest time for which the code of a [Wrap] can be exchanged for a bearer token.
 const MaxWrapSeconds = 30 * 24 * 3600
@@ -47,10 +51,10 @@ func wrapFault(seconds int64, g *Grant) string {
 	switch {
 	case seconds < 0 || seconds > MaxWrapSeconds:
 		return "a code lasts for 1 s to 30 days"
-	case seconds > 0 && slices.ContainsFunc([]Action{Operate, Access, Custody, Audit}, g.has):
+	case seconds > 0 && slices.ContainsFunc([]actions.Action{actions.Operate, actions.Access, actions.Custody, actions.Audit}, g.has):
 		// The requester knows the code, so they could take this duty's bearer token and act as two people.
 		return "codes are for services: the holder of a duty generates a token with 'cloakroom principals token'"
-	case seconds > 0 && g.has(SchemaWrite):
+	case seconds > 0 && g.has(actions.SchemaWrite):
 		return "a grant with schema-write cannot have a code, because its asker could approve their own schema: use 'cloakroom principals token'"
 	}
 	return ""

@@ -9,6 +9,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 	"cloakroom/securemem"
 )
@@ -21,14 +22,14 @@ func TestPrincipalScripts(t *testing.T) {
 	runScripts(t, "testdata/principals", func(env *testscript.Env, _ string) error {
 		cfg := node.DevConfig([]byte("script-token"))
 		cfg.KeepDumpable, cfg.Approvals, cfg.Memory.Lock = true, true, securemem.LockOff
-		for name, actions := range map[string][]directory.Action{"access-1": {directory.Access}, "access-2": {directory.Access},
-			"operator": {directory.Operate}, "custodian": {directory.Custody}, "auditor": {directory.Audit, directory.SchemaWrite}} {
+		for name, allowed := range map[string][]actions.Action{"access-1": {actions.Access}, "access-2": {actions.Access},
+			"operator": {actions.Operate}, "custodian": {actions.Custody}, "auditor": {actions.Audit, actions.SchemaWrite}} {
 			token := []byte("token-of-" + name)
 			if err := os.WriteFile(filepath.Join(env.WorkDir, name), token, 0o600); err != nil {
 				return err
 			}
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: token,
-				Grant: directory.Grant{Actions: actions, Form: directory.FormMasked}})
+				Grant: directory.Grant{Actions: allowed, Form: directory.FormMasked}})
 		}
 		n, err := node.New(t.Context(), cfg)
 		if err != nil {

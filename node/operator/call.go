@@ -23,29 +23,14 @@ import (
 	"cloakroom/node/internal/gate"
 )
 
-// Action is a right that a grant can give.
-type Action = actions.Action
-
-// The actions that the routes require.
-const (
-	Operate     = actions.Operate
-	Custody     = actions.Custody
-	Access      = actions.Access
-	Audit       = actions.Audit
-	Status      = actions.Status
-	Metrics     = actions.Metrics
-	SchemaRead  = actions.SchemaRead
-	SchemaWrite = actions.SchemaWrite
-)
-
 // Call describes one request for authorization and for the audit log. Its names identify parts of the
 // cluster, never subjects. The log holds Subjects in encrypted form.
 type Call struct {
-	ID     [16]byte // random, of this request
-	Caller string   // name of the principal; "" for a call without a bearer token
-	Name   string   // "drain-node"
-	Any    []Action // the caller needs one of them; empty: no action is needed
-	Target string   // the node or principal concerned: the {name} in the path, or what the handler sets
+	ID     [16]byte         // random, of this request
+	Caller string           // name of the principal; "" for a call without a bearer token
+	Name   string           // "drain-node"
+	Any    []actions.Action // the caller needs one of them; empty: no action is needed
+	Target string           // the node or principal concerned: the {name} in the path, or what the handler sets
 
 	Address  string                // the caller's IP address; "" on a unix socket
 	Value    string                // the new value of a setting or a budget, once it is known to be valid

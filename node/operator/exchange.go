@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
@@ -166,7 +167,7 @@ func (x *exchange) recheck() error {
 }
 
 // wanted describes, for an error message, the actions of which the caller needs one.
-func wanted(any []Action) string {
+func wanted(any []actions.Action) string {
 	names := make([]string, len(any))
 	for i, a := range any {
 		names[i] = string(a)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
@@ -35,14 +36,14 @@ func healthRoutes() []route {
 		{probe: true, serve: (*exchange).readyz, Route: sysapi.Route{Method: "GET", Path: "/readyz", Name: "readyz",
 			Query: true, Doc: "says whether the node can serve"}},
 		{serve: (*exchange).metrics, Route: sysapi.Route{Method: "GET", Path: "/metrics", Name: "metrics",
-			Needs: []Action{Metrics, Operate}, Query: true, Doc: "shows the [metrics](metrics.md); needs no token on a unix socket"}},
+			Needs: []actions.Action{actions.Metrics, actions.Operate}, Query: true, Doc: "shows the [metrics](metrics.md); needs no token on a unix socket"}},
 		{serve: (*exchange).problemPage, Route: sysapi.Route{Method: "GET", Path: "/problems/{name}", Name: "problem",
 			Doc: "explains a problem type"}},
 		{serve: (*exchange).status, Route: sysapi.Route(sysapi.StatusShow)},
 		{serve: (*exchange).authority, Route: sysapi.Route{Method: "GET", Path: "/v1/sys/ca", Name: "ca",
 			Doc: "gives the [CA certificates](../operate/tls.md#tls-at-the-api)"}},
 		{serve: (*exchange).shards, Route: sysapi.Route{Method: "GET", Path: "/v1/sys/shards", Name: "shards",
-			Needs: []Action{Status, Operate}, Doc: "lists the shards"}},
+			Needs: []actions.Action{actions.Status, actions.Operate}, Doc: "lists the shards"}},
 	}
 }
 
@@ -103,7 +104,7 @@ func (x *exchange) status() (any, error) {
 	if len(x.r.Header["Authorization"]) == 0 || public.Sealed {
 		return public, nil // a sealed node cannot check tokens
 	}
-	x.call.Any = []Action{Status, Operate}
+	x.call.Any = []actions.Action{actions.Status, actions.Operate}
 	if err := x.authorize(&route{Route: sysapi.Route{Needs: x.call.Any}}); err != nil {
 		return nil, x.record(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/operator"
 )
@@ -43,7 +44,7 @@ func (f *fakeNode) Authenticate(token []byte, _ string) (string, error) {
 
 func (f *fakeNode) Allow(call *operator.Call) error {
 	for _, may := range strings.Split(call.Caller, "+") {
-		if slices.Contains(call.Any, operator.Action(may)) {
+		if slices.Contains(call.Any, actions.Action(may)) {
 			return nil
 		}
 	}

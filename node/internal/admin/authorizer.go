@@ -74,8 +74,8 @@ func (az *Authorizer) backupAfterDiskFault(call *operator.Call) bool {
 
 func (az *Authorizer) granted(call *operator.Call, view *directory.View) error {
 	wanted := call.Any
-	if view.Settings.SinglePerson && slices.Contains(wanted, operator.Custody) {
-		wanted = append(slices.Clone(wanted), operator.Operate)
+	if view.Settings.SinglePerson && slices.Contains(wanted, actions.Custody) {
+		wanted = append(slices.Clone(wanted), actions.Operate)
 	}
 	p := view.PrincipalNamed(call.Caller)
 	if p == nil || !p.Live() {

@@ -24,7 +24,7 @@ func grantFrom(view *directory.View, now time.Time, want *sysapi.Grant) (directo
 	}
 	var faults []string
 	for _, name := range want.Actions {
-		g.Actions = append(g.Actions, directory.Action(name))
+		g.Actions = append(g.Actions, actions.Action(name))
 	}
 	for _, name := range want.Fields {
 		if f := view.Schema.Field([]byte(name)); f != nil {
@@ -121,8 +121,8 @@ func grantFaults(view *directory.View, want *sysapi.Grant) (faults []string) {
 }
 
 func actionList() string {
-	names := make([]string, len(directory.Actions()))
-	for i, a := range directory.Actions() {
+	names := make([]string, len(actions.All()))
+	for i, a := range actions.All() {
 		names[i] = string(a)
 	}
 	return strings.Join(names, ", ")

@@ -13,6 +13,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/directory/directorytest"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/feature"
 	"cloakroom/internal/grants"
 	"cloakroom/internal/sysapi"
@@ -51,7 +52,7 @@ func randomGrant(r *rand.Rand) directory.Grant {
 	budgets := func() []directory.Budget {
 		return rarely(r, []directory.Budget{{People: 5, Seconds: 61}}, []directory.Budget{{People: 9, Seconds: 60}, {People: 50, Seconds: 86400}})
 	}
-	acts := []directory.Action{"resolve", "read", "deposit", "erase", "schedule-erase", "status", "events"}
+	acts := []actions.Action{"resolve", "read", "deposit", "erase", "schedule-erase", "status", "events"}
 	g := directory.Grant{Actions: append(upToTwo(r, acts...), oneOf(r, acts...)), Form: oneOf(r, directory.FormPlain, directory.FormMasked),
 		Fields: upToTwo[cloakroom.FieldNumber](r, 1, 2, 3), AllFields: rarely(r, true), Domains: upToTwo[cloakroom.Domain](r, 0, 1, 2), AllDomains: rarely(r, true),
 		Purposes: upToTwo(r, "care", "care", "any", "all", "gone"), Issuers: upToTwo(r, "idp", "none", "all"), AllIssuers: rarely(r, true),

@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/grants"
 	"cloakroom/internal/sysapi"
@@ -31,7 +32,7 @@ func (s *Service) UpdateGrant(ctx context.Context, caller, name string, change s
 	if err := refusalOf(view.CheckUpdate(cmd)); err != nil {
 		return update, err
 	}
-	if p.Wrap != (directory.Wrap{}) && hasOne(cmd.Grant.Actions, directory.SchemaWrite) && !hasOne(p.Grant.Actions, directory.SchemaWrite) && !view.Settings.SinglePerson {
+	if p.Wrap != (directory.Wrap{}) && hasOne(cmd.Grant.Actions, actions.SchemaWrite) && !hasOne(p.Grant.Actions, actions.SchemaWrite) && !view.Settings.SinglePerson {
 		return update, cloakroom.Because(cloakroom.ErrSchema, "a principal with a single-use code cannot get schema-write, because its asker could approve their own schema: rotate it to a token first")
 	}
 	after := view.Updated(p, &cmd.Grant)
@@ -40,7 +41,7 @@ func (s *Service) UpdateGrant(ctx context.Context, caller, name string, change s
 		update.Changes = append(update.Changes, "confirmed: yes, so it can replace and change stored people as far as its grant allows, "+
 			"also after this update is taken back (was limited to adding people)")
 	}
-	if delaysErasures(&p.Grant) && hasOne(cmd.Grant.Actions, directory.Erase) { // within a budget, no warning follows
+	if delaysErasures(&p.Grant) && hasOne(cmd.Grant.Actions, actions.Erase) { // within a budget, no warning follows
 		update.Changes = append(update.Changes, "erases: at once and for good, as will tokens that are created with `--like "+name+"` (was after a delay)")
 	}
 	if view.UpdateNeedsSecond(p, &cmd.Grant) {

@@ -5,6 +5,7 @@ import (
 	"crypto/subtle"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/membership"
@@ -85,7 +86,7 @@ func (m Moves) consentOf(caller string) membership.Consent {
 	if view.Settings.SinglePerson {
 		return membership.Consent{Operator: caller, Custodian: caller}
 	}
-	custody := &operator.Call{Caller: caller, Any: []operator.Action{operator.Custody}}
+	custody := &operator.Call{Caller: caller, Any: []actions.Action{actions.Custody}}
 	isCustodian := m.granted(custody, view) == nil
 	if isCustodian {
 		return membership.Consent{Custodian: caller}

@@ -10,6 +10,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/seal"
@@ -109,14 +110,14 @@ func (s *Service) reinstated(request *sysapi.Reinstatement) (*directory.Principa
 		}
 	}
 	const another = ": name a new principal, and give the hash of its token"
-	p := directory.Principal{Name: request.Name, Grant: directory.Grant{Actions: []directory.Action{directory.Access}, Form: directory.FormMasked}}
+	p := directory.Principal{Name: request.Name, Grant: directory.Grant{Actions: []actions.Action{actions.Access}, Form: directory.FormMasked}}
 	switch old := view.PrincipalNamed(request.Name); {
 	case old == nil && request.TokenHash == "":
 		return nil, cloakroom.Because(cloakroom.ErrNoPrincipal, "no principal has that name: to create an approver, give the hash of its token too")
 	case old == nil:
 	case old.Revoked, principalExpired(old, s.cluster.Now().Unix()):
 		return nil, cloakroom.Because(cloakroom.ErrConflict, "that principal was revoked or has expired"+another)
-	case !slices.Contains(old.Grant.Actions, directory.Access) && !slices.Contains(old.Grant.Actions, directory.Custody):
+	case !slices.Contains(old.Grant.Actions, actions.Access) && !slices.Contains(old.Grant.Actions, actions.Custody):
 		return nil, cloakroom.Because(cloakroom.ErrConflict, "shares reinstate only a principal with the action access or custody"+another)
 	default:
 		p, p.Suspended = *old, false

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/approval"
 )
@@ -63,7 +64,7 @@ func accessStatus(view *directory.View, now int64) *sysapi.AccessStatus {
 		if view.Recovery != nil {
 			s.OneShare = view.Recovery.Threshold == 1
 			s.NoCustodian = !slices.ContainsFunc(view.Principals, func(p *directory.Principal) bool {
-				return principalState(p, now) == "live" && slices.Contains(p.Grant.Actions, directory.Custody)
+				return principalState(p, now) == "live" && slices.Contains(p.Grant.Actions, actions.Custody)
 			})
 		}
 	}
@@ -73,10 +74,10 @@ func accessStatus(view *directory.View, now int64) *sysapi.AccessStatus {
 		if p.Revoked || g.Expires != 0 && g.Expires <= now {
 			continue
 		}
-		if p.Live() && slices.Contains(g.Actions, directory.Access) {
+		if p.Live() && slices.Contains(g.Actions, actions.Access) {
 			approvers++
 		}
-		if view.MadeAlone(p) && (g.Alters() || !s.Strict && slices.Contains(g.Actions, directory.Deposit)) {
+		if view.MadeAlone(p) && (g.Alters() || !s.Strict && slices.Contains(g.Actions, actions.Deposit)) {
 			s.NeedApproval = append(s.NeedApproval, p.Name)
 		}
 		if g.Erases() && !view.CoversPerson(g) {

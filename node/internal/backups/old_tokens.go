@@ -39,7 +39,7 @@ var saverName = regexp.MustCompile(`^backup-[a-z2-7]{6}$`)
 // name too.
 func Savers(view *directory.View) []*directory.Principal {
 	return slices.DeleteFunc(slices.Clone(view.Principals), func(p *directory.Principal) bool {
-		onlyBacksUp := slices.Equal(p.Grant.Actions, []directory.Action{actions.Backup})
+		onlyBacksUp := slices.Equal(p.Grant.Actions, []actions.Action{actions.Backup})
 		return p.Revoked || !saverName.MatchString(p.Name) || !onlyBacksUp
 	})
 }

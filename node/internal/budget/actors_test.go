@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 )
 
 // laggingDirectory grants every debit, and its replica has applied none of them yet.
@@ -42,7 +43,7 @@ func newActorsCluster(t *testing.T, seed uint64, budgets ...string) *testCluster
 	w := newTestCluster(t, seed, budgets...)
 	w.locked(func() {
 		result := w.walk.Apply(&directory.Command{PutPrincipal: &directory.Principal{Name: "ward", Credential: directory.Digest{78},
-			Grant: directory.Grant{Actions: []directory.Action{directory.Resolve}, Form: directory.FormPlain, RequireActor: true, ActorBudgets: w.budgets}}})
+			Grant: directory.Grant{Actions: []actions.Action{actions.Resolve}, Form: directory.FormPlain, RequireActor: true, ActorBudgets: w.budgets}}})
 		if err := result.Err(); err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/directory/directorytest"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/wait"
 )
 
@@ -60,7 +61,7 @@ func (w *testCluster) grant(budgets ...string) {
 		w.t.Fatal(err)
 	}
 	result := w.walk.Apply(&directory.Command{PutPrincipal: &directory.Principal{Name: "desk", Credential: directory.Digest{77},
-		Grant: directory.Grant{Actions: []directory.Action{directory.Resolve}, Form: directory.FormPlain, Budgets: w.budgets}}})
+		Grant: directory.Grant{Actions: []actions.Action{actions.Resolve}, Form: directory.FormPlain, Budgets: w.budgets}}})
 	if err := result.Err(); err != nil {
 		w.t.Fatal(err)
 	}

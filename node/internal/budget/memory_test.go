@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/hashmap"
 )
 
@@ -44,7 +45,7 @@ func TestJobsThatFillTheMemoryForgetNothingSpentAndLeaveASiteItsPeople(t *testin
 		limiter.MaxBytes = each
 		names := []string{"site", "job1", "job2", "job3"}
 		for i, name := range names {
-			grant := directory.Grant{Actions: []directory.Action{directory.Resolve}, Form: directory.FormPlain, Budgets: w.budgets}
+			grant := directory.Grant{Actions: []actions.Action{actions.Resolve}, Form: directory.FormPlain, Budgets: w.budgets}
 			w.locked(func() {
 				w.walk.Apply(&directory.Command{PutPrincipal: &directory.Principal{Name: name, Credential: directory.Digest{byte(100 + i)}, Grant: grant}})
 			})

@@ -30,7 +30,7 @@ type Grant struct {
 
 // Request describes one call. Members that do not apply to its action are ignored.
 type Request struct {
-	Action  Action
+	Action  actions.Action
 	Fields  Fields           // the fields that a read asks for, or that a deposit or update writes
 	Form    Form             // reads: [Unnamed] asks for the fullest form granted
 	Domain  cloakroom.Domain // deposits and searches
@@ -135,8 +135,8 @@ func decide(g *Grant, r *Request, now int64) (Decision, Reason) {
 }
 
 // isAboutPeople reports whether a grant that requires an actor requires one for this action.
-func isAboutPeople(action Action) bool {
-	return action == Rights || actions.Has(action, actions.NeedsPurpose)
+func isAboutPeople(action actions.Action) bool {
+	return action == actions.Rights || actions.Has(action, actions.NeedsPurpose)
 }
 
 // decideRead narrows a read to the fields that both the grant and the purpose allow.
@@ -185,7 +185,7 @@ func decideWrite(g *Grant, r *Request) (Decision, Reason) {
 		return Decision{Fields: lacking}, NoField
 	case !g.coversDomain(r):
 		return Decision{}, NoDomain
-	case r.Action == Deposit && !g.coversIssuer(r):
+	case r.Action == actions.Deposit && !g.coversIssuer(r):
 		return Decision{}, NoIssuer
 	}
 	return Decision{Fields: r.Fields}, Allowed
@@ -193,7 +193,7 @@ func decideWrite(g *Grant, r *Request) (Decision, Reason) {
 
 // coversForm reports whether the grant allows the action to show values in that form. A search needs a grant for plain
 // values, because repeated queries would spell out a masked one.
-func (g *Grant) coversForm(form Form, action Action) bool {
+func (g *Grant) coversForm(form Form, action actions.Action) bool {
 	if form == Unnamed || form > g.Form {
 		return false
 	}

@@ -27,7 +27,7 @@ func purposes(t testing.TB, numbers ...int) policy.Purposes {
 // renderer may show names, masked or less, of subjects in domains 0 and 7.
 func renderer() policy.Grant {
 	return policy.Grant{
-		Actions: actions.NewSet(policy.Resolve, policy.Read, policy.Deposit, policy.Update, policy.Erase, policy.Metrics),
+		Actions: actions.NewSet(actions.Resolve, actions.Read, actions.Deposit, actions.Update, actions.Erase, actions.Metrics),
 		Fields:  policy.NewFields(name, phone),
 		Form:    policy.Masked,
 		Domains: policy.NewDomains(7, 0, 7),
@@ -40,7 +40,7 @@ func TestDecideAllowsOnlyWhatTheGrantCovers(t *testing.T) {
 	billing := policy.NewPurpose(2, policy.NewFields(email))
 	withPurpose := func(g *policy.Grant) { g.Purposes = purposes(t, 1, 2) }
 	reads := func(form policy.Form, p policy.Purpose, list ...cloakroom.FieldNumber) policy.Request {
-		return policy.Request{Action: policy.Resolve, Fields: policy.NewFields(list...), Form: form, Purpose: p}
+		return policy.Request{Action: actions.Resolve, Fields: policy.NewFields(list...), Form: form, Purpose: p}
 	}
 	none := policy.Purpose{}
 
@@ -77,35 +77,35 @@ func TestDecideAllowsOnlyWhatTheGrantCovers(t *testing.T) {
 		{name: "another than the required purposes", change: withPurpose,
 			req: reads(policy.Masked, policy.NewPurpose(3, policy.AllFields()), name), err: cloakroom.ErrPurpose},
 		{name: "an erasure without the required purpose", change: withPurpose,
-			req: policy.Request{Action: policy.Erase}, err: cloakroom.ErrPurpose},
+			req: policy.Request{Action: actions.Erase}, err: cloakroom.ErrPurpose},
 		{name: "a deposit without the required purpose", change: withPurpose,
-			req: policy.Request{Action: policy.Deposit, Fields: policy.NewFields(name)}, err: cloakroom.ErrPurpose},
-		{name: "metrics need no purpose", change: withPurpose, req: policy.Request{Action: policy.Metrics}},
+			req: policy.Request{Action: actions.Deposit, Fields: policy.NewFields(name)}, err: cloakroom.ErrPurpose},
+		{name: "metrics need no purpose", change: withPurpose, req: policy.Request{Action: actions.Metrics}},
 
-		{name: "an action outside the grant", req: policy.Request{Action: policy.SchemaWrite}, err: cloakroom.ErrDenied},
+		{name: "an action outside the grant", req: policy.Request{Action: actions.SchemaWrite}, err: cloakroom.ErrDenied},
 		{name: "no action", req: policy.Request{}, err: cloakroom.ErrDenied},
 		{name: "an action that does not exist", req: policy.Request{Action: "rule"}, err: cloakroom.ErrDenied},
 
 		{name: "a deposit into a granted domain",
-			req:  policy.Request{Action: policy.Deposit, Fields: policy.NewFields(name, phone), Domain: 7},
+			req:  policy.Request{Action: actions.Deposit, Fields: policy.NewFields(name, phone), Domain: 7},
 			want: policy.Decision{Fields: policy.NewFields(name, phone)}},
 		{name: "a deposit into another domain",
-			req: policy.Request{Action: policy.Deposit, Fields: policy.NewFields(name), Domain: 8}, err: cloakroom.ErrDenied},
+			req: policy.Request{Action: actions.Deposit, Fields: policy.NewFields(name), Domain: 8}, err: cloakroom.ErrDenied},
 		{name: "a deposit with one field outside the grant",
-			req: policy.Request{Action: policy.Deposit, Fields: policy.NewFields(name, email)}, err: cloakroom.ErrDenied},
+			req: policy.Request{Action: actions.Deposit, Fields: policy.NewFields(name, email)}, err: cloakroom.ErrDenied},
 		{name: "an update with one field outside the grant",
-			req: policy.Request{Action: policy.Update, Fields: policy.NewFields(name, email)}, err: cloakroom.ErrDenied},
+			req: policy.Request{Action: actions.Update, Fields: policy.NewFields(name, email)}, err: cloakroom.ErrDenied},
 		{name: "an update names no domain",
-			req:  policy.Request{Action: policy.Update, Fields: policy.NewFields(name), Domain: 8},
+			req:  policy.Request{Action: actions.Update, Fields: policy.NewFields(name), Domain: 8},
 			want: policy.Decision{Fields: policy.NewFields(name)}},
 		{name: "an erasure for a purpose outside the schema",
-			req: policy.Request{Action: policy.Erase, Purpose: policy.UnknownPurpose()}, err: cloakroom.ErrPurpose},
-		{name: "an erasure names no field", req: policy.Request{Action: policy.Erase}},
+			req: policy.Request{Action: actions.Erase, Purpose: policy.UnknownPurpose()}, err: cloakroom.ErrPurpose},
+		{name: "an erasure names no field", req: policy.Request{Action: actions.Erase}},
 
-		{name: "the last second of the grant", now: 999, req: policy.Request{Action: policy.Erase}},
-		{name: "the first second after it", now: 1000, req: policy.Request{Action: policy.Erase}, err: cloakroom.ErrDenied},
+		{name: "the last second of the grant", now: 999, req: policy.Request{Action: actions.Erase}},
+		{name: "the first second after it", now: 1000, req: policy.Request{Action: actions.Erase}, err: cloakroom.ErrDenied},
 		{name: "a grant that does not expire", change: func(g *policy.Grant) { g.Expires = 0 }, now: 1 << 40,
-			req: policy.Request{Action: policy.Erase}},
+			req: policy.Request{Action: actions.Erase}},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -128,8 +128,8 @@ func TestSearchNeedsThePlainFormAndItsDomain(t *testing.T) {
 		err    error
 	}{{policy.Plain, 7, nil}, {policy.Masked, 7, cloakroom.ErrDenied}, {policy.Plain, 8, cloakroom.ErrDenied}} {
 		grant := renderer()
-		grant.Actions, grant.Form = actions.NewSet(policy.Search), test.form
-		_, err := policy.Decide(&grant, &policy.Request{Action: policy.Search, Fields: policy.NewFields(name), Domain: test.domain}, 0)
+		grant.Actions, grant.Form = actions.NewSet(actions.Search), test.form
+		_, err := policy.Decide(&grant, &policy.Request{Action: actions.Search, Fields: policy.NewFields(name), Domain: test.domain}, 0)
 		if !errors.Is(err, test.err) {
 			t.Errorf("a %s grant in domain %d: %v, want %v", test.form, test.domain, err, test.err)
 		}
@@ -176,7 +176,7 @@ func TestFieldAndPurposeSetsRefuseNumbersOutOfRange(t *testing.T) {
 
 func TestDecideDoesNotAllocate(t *testing.T) {
 	grant := renderer()
-	request := policy.Request{Action: policy.Resolve, Fields: policy.NewFields(name, email)}
+	request := policy.Request{Action: actions.Resolve, Fields: policy.NewFields(name, email)}
 	allocs := testing.AllocsPerRun(100, func() {
 		if _, err := policy.Decide(&grant, &request, 5); err != nil {
 			t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 
 // model restates the rules with maps instead of bit sets.
 type model struct {
-	actions  map[policy.Action]bool
+	actions  map[actions.Action]bool
 	fields   map[cloakroom.FieldNumber]bool
 	form     policy.Form
 	domains  map[cloakroom.Domain]bool
@@ -24,7 +24,7 @@ type model struct {
 }
 
 type ask struct {
-	action  policy.Action
+	action  actions.Action
 	fields  map[cloakroom.FieldNumber]bool
 	form    policy.Form
 	domain  cloakroom.Domain
@@ -37,9 +37,9 @@ func (m model) decide(a ask, now int64) (fields int, err error) {
 	if m.expires != 0 && now >= m.expires || !m.actions[a.action] {
 		return 0, cloakroom.ErrDenied
 	}
-	read := a.action == policy.Resolve || a.action == policy.Read || a.action == policy.Search
-	write := a.action == policy.Deposit || a.action == policy.Update
-	if !read && !write && a.action != policy.Erase {
+	read := a.action == actions.Resolve || a.action == actions.Read || a.action == actions.Search
+	write := a.action == actions.Deposit || a.action == actions.Update
+	if !read && !write && a.action != actions.Erase {
 		return 0, nil
 	}
 	if a.purpose < 0 || len(m.purposes) > 0 && !m.purposes[a.purpose] {
@@ -55,15 +55,15 @@ func (m model) decide(a ask, now int64) (fields int, err error) {
 		}
 	}
 	switch {
-	case write && (granted < len(a.fields) || a.action == policy.Deposit && !m.domains[a.domain]):
+	case write && (granted < len(a.fields) || a.action == actions.Deposit && !m.domains[a.domain]):
 		return 0, cloakroom.ErrDenied
-	case a.action == policy.Deposit && a.issuer != "" && !m.issuers["*"] && !m.issuers[a.issuer]:
+	case a.action == actions.Deposit && a.issuer != "" && !m.issuers["*"] && !m.issuers[a.issuer]:
 		return 0, cloakroom.ErrDenied
 	case write:
 		return granted, nil
 	case !read:
 		return 0, nil
-	case a.action == policy.Search && (m.form != policy.Plain || !m.domains[a.domain]):
+	case a.action == actions.Search && (m.form != policy.Plain || !m.domains[a.domain]):
 		return 0, cloakroom.ErrDenied
 	case a.form > m.form || m.form == policy.Unnamed || granted == 0:
 		return 0, cloakroom.ErrDenied
@@ -150,7 +150,7 @@ func drawAsk(t *rapid.T, m model) ask {
 }
 
 // actionAt counts the actions from 1. Other numbers give an unknown one.
-func actionAt(n uint8) policy.Action {
+func actionAt(n uint8) actions.Action {
 	if all := actions.All(); n >= 1 && int(n) <= len(all) {
 		return all[n-1]
 	}

@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/seal"
 	"cloakroom/securemem"
@@ -44,7 +45,7 @@ func CheckRekey(order sysapi.RekeyOrder, view *directory.View) (sysapi.RekeyOrde
 	}
 	order.Revoke = slices.Compact(slices.Sorted(slices.Values(order.Revoke)))
 	for _, name := range order.Revoke {
-		if p := view.PrincipalNamed(name); p == nil || !slices.Contains(p.Grant.Actions, directory.Custody) {
+		if p := view.PrincipalNamed(name); p == nil || !slices.Contains(p.Grant.Actions, actions.Custody) {
 			return refuse("a principal to revoke is no custodian: `cloakroom principals list` shows their names")
 		}
 	}
