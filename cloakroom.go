@@ -49,9 +49,10 @@ type Epoch uint16
 // messages. The directory assigns each number only once.
 type SealingNumber uint32
 
-// Version changes with every change of a subject. It is opaque and has no
-// order: 64 bits that are random, or pseudorandom where the write carried an
-// idempotency key.
+// Version changes with every change of a subject. It has no order, and callers
+// may only compare it. A write sets 64 bits that are random, or pseudorandom where it
+// carried an idempotency key. Some erasures set a fixed value instead, which records
+// their kind for the receipt (package internal/tombstone).
 type Version [8]byte
 
 // String returns 16 hex digits, the form the API uses.

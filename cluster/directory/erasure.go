@@ -33,7 +33,7 @@ type Erasure struct {
 	At         int64  // shard time, unix milliseconds
 	// Version and Domain are copied from the subject's tombstone, the record that replaces an erased
 	// subject in its shard. A receipt is built from them, so the same receipt can be issued again
-	// after the shard has lost the tombstone. They are recorded from cluster level 1 on. For fields, see [ReceiptVersion].
+	// after the shard has lost the tombstone. They are recorded from cluster level 1 on. Package tombstone decodes Version.
 	Version cloakroom.Version
 	Domain  cloakroom.Domain
 	// Empty holds Fields, and the subject's other fields that have no value after the erasure. If it is set, the erased fields

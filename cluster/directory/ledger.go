@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"cloakroom"
+	"cloakroom/internal/tombstone"
 )
 
 // MaxErasures bounds the ledger at cluster level 0, and MaxErasures1 from level 1 on. They count rows: one for
@@ -385,11 +386,9 @@ func (m *Machine) FieldErased(shard cloakroom.ShardID, subject cloakroom.RecordT
 	return 0, false
 }
 
-// ReceiptVersion is the [Erasure.Version] of fields that were erased with a receipt. Releases up to 0.11.0 store it, but do not set it.
-var ReceiptVersion = cloakroom.Version([]byte("receipt\x00"))
-
 // FieldErasures returns when each field of a subject was last erased with a receipt, in unix milliseconds. A field's row
-// without [ReceiptVersion] counts only if no later shared row can have split it off. It is safe for concurrent use.
+// of another kind than [tombstone.FieldReceipt] counts only if no later shared row can have split it off.
+// It is safe for concurrent use.
 func (m *Machine) FieldErasures(shard cloakroom.ShardID, subject cloakroom.RecordToken) map[cloakroom.FieldNumber]int64 {
 	fields := m.Load().Schema.Fields
 	times := map[cloakroom.FieldNumber]int64{}
@@ -410,7 +409,7 @@ func (m *Machine) FieldErasures(shard cloakroom.ShardID, subject cloakroom.Recor
 			if at < 0 {
 				continue
 			}
-			if own := l.at(at).erasure(); own.Version == ReceiptVersion || own.Index > sharedIndex {
+			if own := l.at(at).erasure(); tombstone.KindOf(own.Version) == tombstone.FieldReceipt || own.Index > sharedIndex {
 				times[number] = max(times[number], own.At)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/problem"
+	"cloakroom/internal/tombstone"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/access"
@@ -54,8 +55,8 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 // erasureReceipt signs the receipt for the tombstone in result.
 func (s *Service) erasureReceipt(id cloakroom.Pseudonym, result command.Result) []byte {
 	body := s.receiptOf(id, result.Expiry, s.store.VersionIn(result.Domain, result.Version))
-	body.BlockedSources = sourcesBlocked(result.Version)
-	body.Unknown = result.Version == unknownVersion
+	body.BlockedSources = tombstone.BlockedSources(result.Version)
+	body.Unknown = tombstone.KindOf(result.Version) == tombstone.Unknown
 	return s.sign(contextReceipt, body)
 }
 
@@ -106,7 +107,7 @@ func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *acce
 	s.store.RemoveForwards(ctx, e.references)
 	s.flags.Remove(ctx, &e.person)
 	done.Domain = e.person.Domain // domain of the pseudonym that the caller named
-	blockedNow := e.blocks != nil && sourcesBlocked(done.Version) != nil
+	blockedNow := e.blocks != nil && tombstone.KindOf(done.Version) == tombstone.Blocked
 	if req.BlockSource && !blockedNow {
 		return done.Result, s.checkStillBlocked(&done, rows)
 	}
@@ -179,7 +180,7 @@ func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) 
 }
 
 // eraseOnce builds the erase command for e.person, and proposes it without a retry. If the call blocks sources, the
-// tombstone's version records their number for the receipt ([versionBlocking]).
+// tombstone's version records their number for the receipt ([tombstone.BlockedVersion]).
 func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 	req := e.req
 	base := e.person.Subject
@@ -199,7 +200,7 @@ func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 	if e.blocks != nil {
 		c.Flags |= command.HasExpected
 		c.Expected = base.Record.Version
-		c.Version = versionBlocking(len(e.blocks))
+		c.Version = tombstone.BlockedVersion(len(e.blocks))
 	}
 	return s.applyErase(ctx, rules, &e.person, c)
 }
@@ -230,14 +231,10 @@ func (s *Service) applyErase(ctx context.Context, rules *access.Rules, base *fla
 	return erased{Result: result, subject: c.Subject, at: at}, result.Err(command.Erase)
 }
 
-// unknownVersion is the version in the tombstone of an id that belonged to nobody when it was erased. The shard
-// and the ledger both store it, so the receipt of a repeated erasure also states that the id was unknown.
-var unknownVersion = cloakroom.Version([]byte("unknown\x00"))
-
 // eraseUnknown returns the commands that leave a tombstone for an id without a record. The first creates
 // an empty subject, and the second erases exactly that version.
 func eraseUnknown(erase command.Command, domain cloakroom.Domain) []command.Command {
-	erase.Version = unknownVersion
+	erase.Version = tombstone.Unknown.Version()
 	made := command.Command{Kind: command.Put, Flags: command.CreateOnly, Domain: domain,
 		SchemaEpoch: erase.SchemaEpoch, Subject: erase.Subject, Version: erase.Version}
 	made.Version[0]++
@@ -256,14 +253,14 @@ func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Era
 		if err := s.cluster.Read(ctx, done.at.Shard, cloakroom.Lease, done.at, tokens, &records); err != nil {
 			return nil, err
 		}
-		tombstone, err := command.DecodeSubject(records.At(0))
-		if err != nil || !tombstone.Erased {
+		stored, err := command.DecodeSubject(records.At(0))
+		if err != nil || !stored.Erased {
 			return nil, errors.New("the shard has lost the mark since")
 		}
-		rows[i].Version = tombstone.Version
-		rows[i].Domain = tombstone.Domain
-		for k := range tombstone.Links.Len() {
-			_, linked := tombstone.Links.At(k)
+		rows[i].Version = stored.Version
+		rows[i].Domain = stored.Domain
+		for k := range stored.Links.Len() {
+			_, linked := stored.Links.At(k)
 			listed := slices.ContainsFunc(rows, func(e directory.Erasure) bool { return e.Subject == linked })
 			if !listed {
 				rows = append(rows, directory.Erasure{Subject: linked, At: rows[0].At})

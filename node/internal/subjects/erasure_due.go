@@ -9,6 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/tombstone"
 	"cloakroom/node/audit"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
@@ -114,7 +115,7 @@ func (s *Service) eraseIfUnchanged(ctx context.Context, p *flags.Person) error {
 		return err
 	}
 	if len(blocks) > 0 {
-		c.Version = versionBlocking(len(blocks))
+		c.Version = tombstone.BlockedVersion(len(blocks))
 	}
 	done, err := s.applyErase(ctx, rules, p, c)
 	if err != nil {

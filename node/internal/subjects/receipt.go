@@ -10,6 +10,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/receiptkey"
+	"cloakroom/internal/tombstone"
 	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/securemem/keyring"
 )
@@ -91,7 +92,7 @@ func (s *Service) filesReceipt(ctx context.Context, c *access.Caller, id cloakro
 	now := s.now()
 	body.Statement = "gone from the files of the cluster"
 	body.Stated = now.UTC().Format(time.RFC3339)
-	body.Unknown = mark.Record.Version == unknownVersion
+	body.Unknown = tombstone.KindOf(mark.Record.Version) == tombstone.Unknown
 	if e, ok := s.cluster.Erasure(c.Rules.View.ShardOf(s.records.Slot(id)), token); ok && len(c.Rules.View.BackupStores) > 0 {
 		held, until := c.Rules.View.InBackupsAt(&e, now)
 		body.Backups = "gone from the reported backups"

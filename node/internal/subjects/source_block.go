@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/tombstone"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/flags"
@@ -53,30 +54,12 @@ func (r Rights) BlockSource(ctx context.Context, req *api.Request, source *api.S
 	return r.s.gate.Finish(&entry, err)
 }
 
-// blockedVersion is the version of a tombstone if the erasure blocked sources. Its last byte is replaced by the number of those
-// sources. Shard and ledger both keep the version, so a repeated erasure gives the same receipt.
-const blockedVersion = "blocked\x00"
-
-func versionBlocking(sources int) cloakroom.Version {
-	v := cloakroom.Version([]byte(blockedVersion))
-	v[len(v)-1] = byte(sources)
-	return v
-}
-
-// sourcesBlocked returns how many sources an erasure blocked, or nil if blocking was not requested.
-func sourcesBlocked(mark cloakroom.Version) *int {
-	if n := int(mark[len(mark)-1]); mark == versionBlocking(n) {
-		return &n
-	}
-	return nil
-}
-
 // checkStillBlocked returns an error unless an earlier erasure has blocked the person's sources, and they still are.
 // rows are its rows in the ledger. A block from below cluster level 3 names no person, so it is matched by its time.
 func (s *Service) checkStillBlocked(done *erased, rows []directory.Erasure) error {
 	const sameErasure = 600 // seconds
-	blocked := sourcesBlocked(done.Version)
-	if done.Version == unknownVersion {
+	blocked := tombstone.BlockedSources(done.Version)
+	if tombstone.KindOf(done.Version) == tombstone.Unknown {
 		return errUnknownSources
 	}
 	if blocked == nil {

@@ -5,6 +5,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/tombstone"
 	"cloakroom/node/internal/subjects/internal/store"
 )
 
@@ -13,7 +14,7 @@ import (
 func (w *write) confirmErasure(ctx context.Context, e directory.Erasure) error {
 	at := w.at[0]
 	if w.Receipt { // a field with a receipt gets its own row, which has the exact index of the erasure
-		e.Version = directory.ReceiptVersion
+		e.Version = tombstone.FieldReceipt.Version()
 		return w.Store.ConfirmErasure(ctx, at, e)
 	}
 	e.Empty = directory.FieldSetOf(e.Fields...) | w.emptyFields(ctx)
