@@ -40,7 +40,7 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 	}
 	get := x.server.pool.GetInto
 	if x.turn != nil {
-		get = x.server.pool.MoreInto // its claim already leaves room to finish
+		get = x.server.pool.MoreInto // its reservation already leaves room to finish
 	}
 	if err := get(x.ctx, &x.own, size); err != nil {
 		return nil, err
@@ -146,7 +146,7 @@ func (x *exchange) growBody(buf *securemem.Buffer, n, limit int) error {
 	size := min(2*n, limit)
 	if size > smallBytes && x.bodyTakesTurns() {
 		t := x.ownTurn()
-		x.server.turns.claim(t, max(t.bytes, bodyClaim(size)))
+		x.server.turns.forceReserve(t, max(t.bytes, bodyReservation(size)))
 		x.setTurn(t)
 	}
 	return buf.Grow(x.ctx, size)

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// workBytes is claimed beside a body, for the workspace of a search or of unique values.
+	// workBytes is reserved beside a body, for the workspace of a search or of unique values.
 	workBytes = 48 << 10
 	// largeBatchBytes is the size above which a batch keeps a core busy: about 500 people.
 	largeBatchBytes = 64 << 10
@@ -45,7 +45,7 @@ func (x *exchange) Admit(size AnswerSize) bool {
 		return true
 	}
 	t := x.ownTurn()
-	if !x.server.turns.tryClaim(t, x.account.Held()+x.answerClaim(size), x.places()) {
+	if !x.server.turns.tryReserve(t, x.account.Held()+x.answerReservation(size), x.places()) {
 		return false
 	}
 	x.setTurn(t)
@@ -60,11 +60,11 @@ func (x *exchange) Await(size AnswerSize) error {
 	x.query.Form = bytes.Clone(x.query.Form)
 	x.req.Purpose = bytes.Clone(x.req.Purpose)
 	x.releaseBody()
-	claim := x.answerClaim(size) + x.account.Held()
+	reservation := x.answerReservation(size) + x.account.Held()
 	single := x.subjectReply.first != nil
 	x.subjectReply.Release()
 	x.finishTurn()
-	if err := x.awaitTurn(claim, false); err != nil {
+	if err := x.awaitTurn(reservation, false); err != nil {
 		return err
 	}
 	x.core.take(true)
@@ -76,15 +76,15 @@ func (x *exchange) Await(size AnswerSize) error {
 	return x.authenticate()
 }
 
-// answerClaim counts the records too, although they are on the heap, so that the size of the pool also bounds them.
+// answerReservation counts the records too, although they are on the heap, so that the size of the pool also bounds them.
 // The next fetch may copy twice as many bytes.
-func (x *exchange) answerClaim(size AnswerSize) int {
+func (x *exchange) answerReservation(size AnswerSize) int {
 	answer := min(scratchSize+headroom+size.JSON, x.server.pool.MaxBuffer())
 	return securemem.BufferSize(answer) + securemem.BufferSize(size.Scratch) + 2*size.Records
 }
 
-// bodyClaim has room for a second buffer, which strings with escapes need.
-func bodyClaim(length int) int { return 2*securemem.BufferSize(length) + workBytes }
+// bodyReservation has room for a second buffer, which strings with escapes need.
+func bodyReservation(length int) int { return 2*securemem.BufferSize(length) + workBytes }
 
 // admitBody waits for a turn, if the header shows that the request is large. limit bounds the body.
 func (x *exchange) admitBody(limit int) error {
@@ -100,12 +100,12 @@ func (x *exchange) admitBody(limit int) error {
 	if length <= smallBytes && x.call != searchResource.post && !slow {
 		return nil
 	}
-	claim := bodyClaim(length)
+	reservation := bodyReservation(length)
 	if x.call.people == reads && length > smallBytes {
 		// The size of the answer is still unknown. If all such reads began at once, they would wait with their ids.
-		claim = max(claim, x.server.turns.share/(unsizedReads*x.server.turns.batches))
+		reservation = max(reservation, x.server.turns.share/(unsizedReads*x.server.turns.batches))
 	}
-	return x.awaitTurn(claim, batch && length > largeBatchBytes)
+	return x.awaitTurn(reservation, batch && length > largeBatchBytes)
 }
 
 // bodyTakesTurns is false at the browser listener, where bodies have a share of their own; see [exchange.reserve].
@@ -119,8 +119,8 @@ func (x *exchange) slowClients(held *atomic.Int64) bool {
 
 // awaitTurn waits for a turn. The request must hold no guarded memory. It keeps a quarter of its time for the work.
 // Otherwise every request in a long queue would begin just before its deadline, and fail halfway.
-func (x *exchange) awaitTurn(claim int, batch bool) error {
-	t := &turn{owner: x.principal(), arrived: x.start, bytes: claim, batch: batch}
+func (x *exchange) awaitTurn(reservation int, batch bool) error {
+	t := &turn{owner: x.principal(), arrived: x.start, bytes: reservation, batch: batch}
 	end := x.ctx.at.Add(-x.ctx.at.Sub(x.start) / 4)
 	if err := x.server.turns.await(x.ctx, t, x.places(), end); err != nil {
 		return err
@@ -136,10 +136,10 @@ func (x *exchange) takeCore(length int) {
 	}
 }
 
-// shrinkTurn gives back what the request has claimed beyond its buffers and that many more bytes.
+// shrinkTurn gives back what the request has reserved beyond its buffers and that many more bytes.
 func (x *exchange) shrinkTurn(more int) {
 	if x.turn != nil {
-		x.server.turns.claim(x.turn, x.account.Held()+more)
+		x.server.turns.forceReserve(x.turn, x.account.Held()+more)
 	}
 }
 

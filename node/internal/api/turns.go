@@ -29,11 +29,11 @@ var (
 		"the time ran out while other large requests were served: send fewer at the same time")
 )
 
-// Turns admits the large requests of a node. Each claims the memory that it expects to need, and the principal that
+// Turns admits the large requests of a node. Each reserves the memory that it expects to need, and the principal that
 // has least goes next (DESIGN.md, "Turns"). Turns is safe for concurrent use.
 type Turns struct {
-	capacity int // bytes for all claims: the pool without its reserve
-	share    int // bytes for the claims of one principal; the rest lets another begin at once
+	capacity int // bytes for all reservations: the pool without its reserve
+	share    int // bytes for the reservations of one principal; the rest lets another begin at once
 	batches  int // batches of one principal that may run beside reads
 	cores    *cores
 	reads    *wait.Reads
@@ -41,11 +41,11 @@ type Turns struct {
 
 	principals atomic.Pointer[map[string]*principal] // replaced under mu
 
-	mu      sync.Mutex
-	claimed int
-	clock   uint64 // counts the turns
-	waiting []*turn
-	stats   TurnStats
+	mu       sync.Mutex
+	reserved int
+	clock    uint64 // counts the turns
+	waiting  []*turn
+	stats    TurnStats
 }
 
 // principal is what one principal uses of a node.
@@ -59,13 +59,13 @@ type principal struct {
 
 	// Guarded by Turns.mu.
 	requests int // large requests, running or waiting
-	claimed  int
+	reserved int
 	batches  int    // running batches, each for at most maxBatchTime
 	served   uint64 // the clock at its last turn
 	delays   delays
 }
 
-// turn is the claim of one request. While it waits or runs, its fields change only under Turns.mu.
+// turn is the reservation of one request. While it waits or runs, its fields change only under Turns.mu.
 type turn struct {
 	owner   *principal
 	arrived time.Time
@@ -176,8 +176,8 @@ func (q *Turns) enqueue(t *turn, places int) (others int, err error) {
 	return others, nil
 }
 
-// tryClaim gives t, which is new or running, a claim of n bytes, unless it would have to wait for that.
-func (q *Turns) tryClaim(t *turn, n, places int) bool {
+// tryReserve gives t, which is new or running, a reservation of n bytes, unless it would have to wait for that.
+func (q *Turns) tryReserve(t *turn, n, places int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !t.running && t.owner.overShare(places) {
@@ -190,18 +190,18 @@ func (q *Turns) tryClaim(t *turn, n, places int) bool {
 			return false
 		}
 	}
-	q.setClaim(t, n)
+	q.setReservation(t, n)
 	return true
 }
 
-// claim is like tryClaim, but also exceeds the capacity. It is for a request that holds memory, and so must not wait.
-func (q *Turns) claim(t *turn, n int) {
+// forceReserve is like tryReserve, but also exceeds the capacity. It is for a request that holds memory, and so must not wait.
+func (q *Turns) forceReserve(t *turn, n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.setClaim(t, n)
+	q.setReservation(t, n)
 }
 
-func (q *Turns) setClaim(t *turn, n int) {
+func (q *Turns) setReservation(t *turn, n int) {
 	if !t.running {
 		t.owner.requests++
 		q.start(t)
@@ -234,12 +234,12 @@ func (q *Turns) dequeue(t *turn) {
 }
 
 func (q *Turns) count(p *principal, bytes int) {
-	q.claimed += bytes
-	p.claimed += bytes
+	q.reserved += bytes
+	p.reserved += bytes
 }
 
 func (q *Turns) fits(p *principal, bytes int) bool {
-	return q.claimed+bytes <= q.capacity && p.claimed+bytes <= q.share
+	return q.reserved+bytes <= q.capacity && p.reserved+bytes <= q.share
 }
 
 // dispatch starts waiting turns, until the next one does not fit.
@@ -265,8 +265,8 @@ func (q *Turns) next() (first *turn) {
 
 func (t *turn) before(other *turn) bool {
 	switch {
-	case t.owner.claimed != other.owner.claimed:
-		return t.owner.claimed < other.owner.claimed
+	case t.owner.reserved != other.owner.reserved:
+		return t.owner.reserved < other.owner.reserved
 	case t.owner.served != other.owner.served:
 		return t.owner.served < other.owner.served
 	}

@@ -26,8 +26,8 @@ func withTurns(t *testing.T, test func(*testing.T, *turnTest)) {
 		q := &turnTest{Turns: NewTurns(pool, new(wait.Reads), time.Now), t: t, started: make(chan string, 100)}
 		test(t, q)
 		q.requests.Wait()
-		if q.claimed != 0 || len(q.waiting) != 0 {
-			t.Errorf("%d bytes stay claimed, and %d requests wait", q.claimed, len(q.waiting))
+		if q.reserved != 0 || len(q.waiting) != 0 {
+			t.Errorf("%d bytes stay reserved, and %d requests wait", q.reserved, len(q.waiting))
 		}
 	})
 }
@@ -66,7 +66,7 @@ func TestAStalledJobLeavesRoomForTheSearchOfAnother(t *testing.T) {
 	withTurns(t, func(t *testing.T, q *turnTest) {
 		q.request("job", &turn{bytes: q.capacity}, time.Hour)
 		q.request("job", &turn{bytes: q.capacity}, time.Hour)
-		q.request("shop", &turn{bytes: bodyClaim(100)}, 0)
+		q.request("shop", &turn{bytes: bodyReservation(100)}, 0)
 		if got := len(q.started); got != 2 {
 			t.Errorf("%d have started, want 2", got)
 		}

@@ -34,8 +34,8 @@ type Reservation struct {
 	command.Reservation
 }
 
-// Claim is one value that a writer wants for one person.
-type Claim struct {
+// Candidate is one value that a writer wants for one person.
+type Candidate struct {
 	Reservation       // the reservation's id is drawn anew for this attempt
 	Err         error // nil if the writer may go on to step 4
 
@@ -45,39 +45,39 @@ type Claim struct {
 
 // Store gives access to the shards. Its reads must be linearizable, and it must never send a command twice.
 type Store interface {
-	// Reserve stores each claim's reservation, unless its shard already has one for the record token. It sets a
-	// claim's Err if that fails or the outcome is unknown.
-	Reserve(ctx context.Context, claims []*Claim)
+	// Reserve stores each candidate's reservation, unless its shard already has one for the record token. It sets a
+	// candidate's Err if that fails or the outcome is unknown.
+	Reserve(ctx context.Context, candidates []*Candidate)
 	// Check is Reservations, and may also look for the values. free reports that each shard, after it had read its
 	// reservations, had nobody with any of them. False says nothing.
-	Check(ctx context.Context, claims []*Claim) (found [][]Reservation, free bool, err error)
-	// Reservations returns, for each claim, the reservations of its token in all shards.
-	Reservations(ctx context.Context, claims []*Claim) ([][]Reservation, error)
+	Check(ctx context.Context, candidates []*Candidate) (found [][]Reservation, free bool, err error)
+	// Reservations returns, for each candidate, the reservations of its token in all shards.
+	Reservations(ctx context.Context, candidates []*Candidate) ([][]Reservation, error)
 	// Remove removes those of the reservations that are still there.
 	Remove(ctx context.Context, reservations []Reservation) error
-	// CheckHolders sets Err of each claim whose value another person has.
-	CheckHolders(ctx context.Context, claims []*Claim) error
+	// CheckHolders sets Err of each candidate whose value another person has.
+	CheckHolders(ctx context.Context, candidates []*Candidate) error
 }
 
 // rivalTimeout is how long a writer waits for another writer before it removes that writer's reservation.
 const rivalTimeout = 500 * time.Millisecond
 
-// Acquire takes claims with distinct tokens through steps 1 to 3, and sets their Err. The caller
+// Acquire takes candidates with distinct tokens through steps 1 to 3, and sets their Err. The caller
 // should remove the reservations that no write has ended.
-func Acquire(ctx context.Context, store Store, claims []*Claim) {
-	store.Reserve(ctx, claims)
-	claims = slices.DeleteFunc(slices.Clone(claims), func(c *Claim) bool { return c.Err != nil })
-	if len(claims) == 0 {
+func Acquire(ctx context.Context, store Store, candidates []*Candidate) {
+	store.Reserve(ctx, candidates)
+	candidates = slices.DeleteFunc(slices.Clone(candidates), func(c *Candidate) bool { return c.Err != nil })
+	if len(candidates) == 0 {
 		return
 	}
-	found, free, err := store.Check(ctx, claims)
+	found, free, err := store.Check(ctx, candidates)
 	if err == nil {
-		err = endRivals(ctx, store, claims, found)
+		err = endRivals(ctx, store, candidates, found)
 	}
-	if err == nil && !(free && uncontested(claims, found)) {
-		err = store.CheckHolders(ctx, claims) // also for lost claims: the winner may have written by now
+	if err == nil && !(free && uncontested(candidates, found)) {
+		err = store.CheckHolders(ctx, candidates) // also for candidates that have lost: the winner may have written by now
 	}
-	for _, c := range claims {
+	for _, c := range candidates {
 		switch {
 		case c.Err != nil:
 		case err != nil:
@@ -88,9 +88,9 @@ func Acquire(ctx context.Context, store Store, claims []*Claim) {
 	}
 }
 
-// uncontested reports whether each claim has found its own reservation, and no other.
-func uncontested(claims []*Claim, found [][]Reservation) bool {
-	for i, c := range claims {
+// uncontested reports whether each candidate has found its own reservation, and no other.
+func uncontested(candidates []*Candidate, found [][]Reservation) bool {
+	for i, c := range candidates {
 		if !slices.Equal(found[i], []Reservation{c.Reservation}) {
 			return false
 		}
@@ -99,9 +99,9 @@ func uncontested(claims []*Claim, found [][]Reservation) bool {
 }
 
 // endRivals is step 2, whose first read has returned found. It ignores reservations that appear later, because their
-// writers will see the reservations of claims.
-func endRivals(ctx context.Context, store Store, claims []*Claim, found [][]Reservation) (err error) {
-	waiting := slices.Clone(claims)
+// writers will see the reservations of candidates.
+func endRivals(ctx context.Context, store Store, candidates []*Candidate, found [][]Reservation) (err error) {
+	waiting := slices.Clone(candidates)
 	for waited := time.Duration(0); ; {
 		var remove []Reservation
 		for i, c := range waiting {
@@ -112,7 +112,7 @@ func endRivals(ctx context.Context, store Store, claims []*Claim, found [][]Rese
 				return err
 			}
 		}
-		waiting = slices.DeleteFunc(waiting, func(c *Claim) bool { return len(c.rivals) == 0 })
+		waiting = slices.DeleteFunc(waiting, func(c *Candidate) bool { return len(c.rivals) == 0 })
 		if len(waiting) == 0 {
 			return nil
 		}
@@ -130,7 +130,7 @@ func endRivals(ctx context.Context, store Store, claims []*Claim, found [][]Rese
 // updateRivals updates c from the reservations that were found, and appends the rivals that must be removed to the list remove.
 // The writer in the lower shard has priority, so two writers never wait for each other. first is true for the first read, and
 // late for a read after rivalTimeout.
-func (c *Claim) updateRivals(remove, found []Reservation, first, late bool) []Reservation {
+func (c *Candidate) updateRivals(remove, found []Reservation, first, late bool) []Reservation {
 	c.held = slices.Contains(found, c.Reservation)
 	if first {
 		c.rivals = slices.Clone(found)
@@ -143,7 +143,7 @@ func (c *Claim) updateRivals(remove, found []Reservation, first, late bool) []Re
 			remove = append(remove, r)
 			return true
 		}
-		return late // the claim is lost anyway
+		return late // the candidate has lost anyway
 	})
 	return remove
 }

@@ -105,29 +105,29 @@ func (w *writer) propose(shard int, c command.Command) (command.Code, error) {
 	return w.apply(shard, c), nil
 }
 
-func (w *writer) Reserve(_ context.Context, claims []*unique.Claim) {
-	_, claims[0].Err = w.propose(int(claims[0].Shard), claims[0].Command(command.Forward))
+func (w *writer) Reserve(_ context.Context, candidates []*unique.Candidate) {
+	_, candidates[0].Err = w.propose(int(candidates[0].Shard), candidates[0].Command(command.Forward))
 }
 
-func (w *writer) Reservations(_ context.Context, claims []*unique.Claim) ([][]unique.Reservation, error) {
+func (w *writer) Reservations(_ context.Context, candidates []*unique.Candidate) ([][]unique.Reservation, error) {
 	found := make([][]unique.Reservation, 1)
 	for _, shard := range w.random.Perm(shards) {
 		w.pause()
-		found[0] = w.appendReservation(found[0], shard, claims[0])
+		found[0] = w.appendReservation(found[0], shard, candidates[0])
 	}
 	return found, nil
 }
 
 // Check reads and searches one shard after the other. One call in four only reads.
-func (w *writer) Check(ctx context.Context, claims []*unique.Claim) (found [][]unique.Reservation, free bool, err error) {
+func (w *writer) Check(ctx context.Context, candidates []*unique.Candidate) (found [][]unique.Reservation, free bool, err error) {
 	if w.random.IntN(4) == 0 {
-		found, err = w.Reservations(ctx, claims)
+		found, err = w.Reservations(ctx, candidates)
 		return found, false, err
 	}
 	found, free = make([][]unique.Reservation, 1), true
 	for _, shard := range w.random.Perm(shards) {
 		steps := []func(){
-			func() { found[0] = w.appendReservation(found[0], shard, claims[0]) },
+			func() { found[0] = w.appendReservation(found[0], shard, candidates[0]) },
 			func() { free = free && !w.taken(shard) },
 		}
 		if w.defect == "order" {
@@ -141,9 +141,9 @@ func (w *writer) Check(ctx context.Context, claims []*unique.Claim) (found [][]u
 	return found, free, nil
 }
 
-func (w *writer) appendReservation(found []unique.Reservation, shard int, claim *unique.Claim) []unique.Reservation {
-	r, there := command.DecodeReservation(claim.Token, w.read(shard, claim.Token))
-	if there && (w.defect != "rivals" || r == claim.Reservation.Reservation) {
+func (w *writer) appendReservation(found []unique.Reservation, shard int, candidate *unique.Candidate) []unique.Reservation {
+	r, there := command.DecodeReservation(candidate.Token, w.read(shard, candidate.Token))
+	if there && (w.defect != "rivals" || r == candidate.Reservation.Reservation) {
 		found = append(found, unique.Reservation{Shard: cloakroom.ShardID(shard), Reservation: r})
 	}
 	return found
@@ -166,11 +166,11 @@ func (w *writer) Remove(_ context.Context, list []unique.Reservation) (err error
 	return err
 }
 
-func (w *writer) CheckHolders(_ context.Context, claims []*unique.Claim) error {
+func (w *writer) CheckHolders(_ context.Context, candidates []*unique.Candidate) error {
 	for _, shard := range w.random.Perm(shards) {
 		w.pause()
 		if w.taken(shard) {
-			claims[0].Err = cloakroom.ErrValueTaken
+			candidates[0].Err = cloakroom.ErrValueTaken
 		}
 	}
 	return nil
@@ -187,19 +187,19 @@ func (w *writer) attempt() error {
 			c.Flags, c.Expected = command.HasExpected, subject.Version
 		}
 	} else if w.value != nil {
-		claim := &unique.Claim{}
-		claim.Shard, claim.Token = cloakroom.ShardID(shard), w.token('v', int(w.value[0]))
-		binary.BigEndian.PutUint64(claim.ID[:], w.random.Uint64())
-		unique.Acquire(context.Background(), w, []*unique.Claim{claim})
+		candidate := &unique.Candidate{}
+		candidate.Shard, candidate.Token = cloakroom.ShardID(shard), w.token('v', int(w.value[0]))
+		binary.BigEndian.PutUint64(candidate.ID[:], w.random.Uint64())
+		unique.Acquire(context.Background(), w, []*unique.Candidate{candidate})
 		if w.random.IntN(15) == 0 {
 			return errFault // the node dies
 		}
-		defer w.Remove(context.Background(), []unique.Reservation{claim.Reservation})
-		if claim.Err != nil {
-			return claim.Err
+		defer w.Remove(context.Background(), []unique.Reservation{candidate.Reservation})
+		if candidate.Err != nil {
+			return candidate.Err
 		}
 		if w.defect != "reservation" {
-			c.Reserved = []command.Reservation{claim.Reservation.Reservation}
+			c.Reserved = []command.Reservation{candidate.Reservation.Reservation}
 		}
 	}
 	code, err := w.propose(shard, c)

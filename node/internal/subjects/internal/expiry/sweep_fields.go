@@ -28,13 +28,14 @@ type scrub struct {
 	after [cloakroom.MaxShards]cloakroom.RecordToken
 }
 
-func (s *scrub) at(shard cloakroom.ShardID) cloakroom.RecordToken {
+// lastVisited returns the subject after which the pass through a shard goes on. It is zero at the start of a pass.
+func (s *scrub) lastVisited(shard cloakroom.ShardID) cloakroom.RecordToken {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.after[shard]
 }
 
-func (s *scrub) set(shard cloakroom.ShardID, after cloakroom.RecordToken) {
+func (s *scrub) setLastVisited(shard cloakroom.ShardID, after cloakroom.RecordToken) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.after[shard] = after
@@ -50,18 +51,18 @@ func (s *Sweeper) scrubShard(ctx context.Context, shard cloakroom.ShardID, befor
 		if !s.Cluster.Leads(shard) {
 			return nil
 		}
-		tokens, err := s.Cluster.Living(shard, s.scrub.at(shard), min(left, store.BatchSize))
+		tokens, err := s.Cluster.Living(shard, s.scrub.lastVisited(shard), min(left, store.BatchSize))
 		if err != nil {
 			return err
 		}
 		if len(tokens) == 0 { // the pass is complete
-			s.scrub.set(shard, cloakroom.RecordToken{})
+			s.scrub.setLastVisited(shard, cloakroom.RecordToken{})
 			return nil
 		}
 		if err := s.Scrub(ctx, shard, before, tokens); err != nil {
 			return err
 		}
-		s.scrub.set(shard, tokens[len(tokens)-1])
+		s.scrub.setLastVisited(shard, tokens[len(tokens)-1])
 	}
 	return nil
 }

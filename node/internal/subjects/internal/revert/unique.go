@@ -21,7 +21,7 @@ func (a *applier) excludeTaken(ctx context.Context) error {
 		}
 	}
 	// Different backups may give one value to several people. The first gets it, and those who stay hidden come last.
-	claimed := map[cloakroom.RecordToken]bool{}
+	assigned := map[cloakroom.RecordToken]bool{}
 	for _, hidden := range []bool{false, true} {
 		for people := range batches(a.people, func(p *person) bool { return p.changes() && p.staysHidden() == hidden }) {
 			holders, indexed, err := a.Holders(ctx, a.rules, restored(people))
@@ -34,11 +34,11 @@ func (a *applier) excludeTaken(ctx context.Context) error {
 						return false
 					}
 					h, taken := holders[v.Token]
-					if claimed[indexed[v.Token]] || taken && !a.free(h, listed[h.Subject], replaced[h.Field]) {
+					if assigned[indexed[v.Token]] || taken && !a.free(h, listed[h.Subject], replaced[h.Field]) {
 						return true
 					}
 					if value, ok := indexed[v.Token]; ok {
-						claimed[value] = true
+						assigned[value] = true
 					}
 					return false
 				})

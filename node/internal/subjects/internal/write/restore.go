@@ -44,14 +44,14 @@ func (wr *Writer) Holders(ctx context.Context, rules *access.Rules, people []*Re
 	indexed = map[cloakroom.RecordToken]cloakroom.RecordToken{}
 	ctx = securemem.WithAccount(ctx)
 	return found, indexed, wr.withUniqueValues(ctx, rules, people, func(x *reserver) error {
-		var claims []*unique.Claim
+		var candidates []*unique.Candidate
 		x.readOnly = true
-		x.claims = map[cloakroom.RecordToken]*claim{}
+		x.candidates = map[cloakroom.RecordToken]*candidate{}
 		for k, v := range x.values {
-			c := &claim{value: &x.values[k]}
-			c.Token, x.claims[v.token], claims = v.token, c, append(claims, &c.Claim)
+			c := &candidate{value: &x.values[k]}
+			c.Token, x.candidates[v.token], candidates = v.token, c, append(candidates, &c.Candidate)
 		}
-		err := x.CheckHolders(ctx, claims)
+		err := x.CheckHolders(ctx, candidates)
 		for _, v := range x.values {
 			indexed[v.stored] = v.token
 			for _, h := range x.holders[v.token] {

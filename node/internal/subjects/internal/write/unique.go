@@ -27,19 +27,19 @@ type uniqueValue struct {
 
 // reserver reserves the unique values for one attempt of a write. It implements [unique.Store].
 type reserver struct {
-	w       *write
-	values  []uniqueValue // the items' unique values, in the order of the items
-	claims  map[cloakroom.RecordToken]*claim
-	holders map[cloakroom.RecordToken][]holder // keyed by the token of the value
+	w          *write
+	values     []uniqueValue // the items' unique values, in the order of the items
+	candidates map[cloakroom.RecordToken]*candidate
+	holders    map[cloakroom.RecordToken][]holder // keyed by the token of the value
 
 	lapsed guesses // the people who had one of the values until it expired
 
 	readOnly bool // the holders are only looked up, and no write follows
 }
 
-// claim is the claim on a value by the first item that wants it.
-type claim struct {
-	unique.Claim
+// candidate is a value for the first item that wants it.
+type candidate struct {
+	unique.Candidate
 	value *uniqueValue
 }
 
@@ -215,16 +215,16 @@ func (x *reserver) keepIfUnchanged(v *uniqueValue, query *search.Query, head, en
 	return nil
 }
 
-// makeClaims fills x.claims with a claim for each value, and returns them in the order of the items. An item that
-// repeats a value of an earlier item gets no claims, and waits for the next attempt.
-func (x *reserver) makeClaims() []*unique.Claim {
-	x.claims = map[cloakroom.RecordToken]*claim{}
-	var claims []*unique.Claim
+// makeCandidates fills x.candidates with a candidate for each value, and returns them in the order of the items. An item that
+// repeats a value of an earlier item gets no candidates, and waits for the next attempt.
+func (x *reserver) makeCandidates() []*unique.Candidate {
+	x.candidates = map[cloakroom.RecordToken]*candidate{}
+	var candidates []*unique.Candidate
 	for from, to := 0, 0; from < len(x.values); from = to {
 		item := x.values[from].item
 		repeats := false
 		for ; to < len(x.values) && x.values[to].item == item; to++ {
-			if x.claims[x.values[to].token] != nil {
+			if x.candidates[x.values[to].token] != nil {
 				repeats = true
 			}
 		}
@@ -232,23 +232,23 @@ func (x *reserver) makeClaims() []*unique.Claim {
 			continue
 		}
 		for k := from; k < to; k++ {
-			c := &claim{value: &x.values[k]}
+			c := &candidate{value: &x.values[k]}
 			c.Shard = x.w.drafts[item].shard
 			c.Token = x.values[k].token
 			if _, err := io.ReadFull(x.w.Random, c.ID[:]); err != nil {
 				x.w.drafts[item].refuse(err)
 			}
-			x.claims[c.Token] = c
-			claims = append(claims, &c.Claim)
+			x.candidates[c.Token] = c
+			candidates = append(candidates, &c.Candidate)
 		}
 	}
-	return claims
+	return candidates
 }
 
 // acquire reserves the unique values, and refuses each item that did not get all of its values.
 func (x *reserver) acquire(ctx context.Context) {
-	claims := x.makeClaims()
-	unique.Acquire(ctx, x, claims)
+	candidates := x.makeCandidates()
+	unique.Acquire(ctx, x, candidates)
 	for k := range x.values {
 		if v := &x.values[k]; x.taken(v) {
 			x.w.drafts[v.item].refuse(takenError{v})
@@ -257,7 +257,7 @@ func (x *reserver) acquire(ctx context.Context) {
 	for k := range x.values {
 		v := &x.values[k]
 		d := &x.w.drafts[v.item]
-		c := x.claims[v.token]
+		c := x.candidates[v.token]
 		switch {
 		case c == nil || c.value != v:
 			d.refuse(unique.ErrContended)
@@ -274,7 +274,7 @@ func (x *reserver) acquire(ctx context.Context) {
 // the next writer of the value or the sweeper removes them.
 func (x *reserver) release(ctx context.Context) {
 	var left []unique.Reservation
-	for _, c := range x.claims {
+	for _, c := range x.candidates {
 		if item := c.value.item; x.w.results[item].Err != nil || x.w.drafts[item].refusal != nil {
 			left = append(left, c.Reservation)
 		}

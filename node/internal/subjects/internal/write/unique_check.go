@@ -12,28 +12,28 @@ import (
 )
 
 // Check implements [unique.Store]. If one call to each leader cannot tell, it reads only the reservations.
-func (x *reserver) Check(ctx context.Context, claims []*unique.Claim) (found [][]unique.Reservation, free bool, err error) {
+func (x *reserver) Check(ctx context.Context, candidates []*unique.Candidate) (found [][]unique.Reservation, free bool, err error) {
 	view := x.w.rules.View
-	if len(view.Nodes) > 1 && len(claims) <= scan.MaxChecked {
+	if len(view.Nodes) > 1 && len(candidates) <= scan.MaxChecked {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, uniqueTimeout) // a failed check leaves less time for the read
 		defer cancel()
-		if found, free = x.checkAtOnce(ctx, claims); found != nil {
+		if found, free = x.checkAtOnce(ctx, candidates); found != nil {
 			return found, free && !x.hasLoss(), nil
 		}
 	}
-	found, err = x.Reservations(ctx, claims)
+	found, err = x.Reservations(ctx, candidates)
 	return found, false, err
 }
 
-// checkAtOnce runs a [scan.Check] for each field of the claims, all at the same time. It returns nil if one fails.
-func (x *reserver) checkAtOnce(ctx context.Context, claims []*unique.Claim) (found [][]unique.Reservation, free bool) {
+// checkAtOnce runs a [scan.Check] for each field of the candidates, all at the same time. It returns nil if one fails.
+func (x *reserver) checkAtOnce(ctx context.Context, candidates []*unique.Candidate) (found [][]unique.Reservation, free bool) {
 	checks := map[*access.Field]*scan.Check{}
 	for _, f := range x.w.rules.Unique {
 		var tokens []cloakroom.RecordToken
 		var values [][]byte
-		for _, c := range claims {
-			if v := x.claims[c.Token].value; v.field == f {
+		for _, c := range candidates {
+			if v := x.candidates[c.Token].value; v.field == f {
 				tokens = append(tokens, c.Token)
 				values = append(values, v.value)
 			}
@@ -49,8 +49,8 @@ func (x *reserver) checkAtOnce(ctx context.Context, claims []*unique.Claim) (fou
 	}
 
 	free = true
-	for _, c := range claims {
-		result := checks[x.claims[c.Token].value.field].Wait(ctx)
+	for _, c := range candidates {
+		result := checks[x.candidates[c.Token].value.field].Wait(ctx)
 		if result == nil {
 			return nil, false
 		}

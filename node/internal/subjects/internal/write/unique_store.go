@@ -51,13 +51,13 @@ func (x *reserver) proposeEach(ctx context.Context, n int, item func(i int) (clo
 }
 
 // Reserve implements [unique.Store]. If a shard has another reservation, the next step sees it.
-func (x *reserver) Reserve(ctx context.Context, claims []*unique.Claim) {
-	x.proposeEach(ctx, len(claims),
+func (x *reserver) Reserve(ctx context.Context, candidates []*unique.Candidate) {
+	x.proposeEach(ctx, len(candidates),
 		func(i int) (cloakroom.ShardID, command.Command) {
-			return claims[i].Shard, claims[i].Command(command.Forward)
+			return candidates[i].Shard, candidates[i].Command(command.Forward)
 		},
-		func(i int, _ command.Result, err error) { claims[i].Err = err })
-	for _, c := range claims {
+		func(i int, _ command.Result, err error) { candidates[i].Err = err })
+	for _, c := range candidates {
 		if c.Err != nil {
 			x.w.noteUnread(c.Shard, unwritten(c.Err)) // do not wait for that shard again
 		}
@@ -97,31 +97,31 @@ func (x *reserver) readLinearizable(ctx context.Context, at []store.Position) (c
 }
 
 // Reservations implements [unique.Store].
-func (x *reserver) Reservations(ctx context.Context, claims []*unique.Claim) ([][]unique.Reservation, error) {
-	at := make([]store.Position, 0, len(x.w.rules.View.Shards)*len(claims))
+func (x *reserver) Reservations(ctx context.Context, candidates []*unique.Candidate) ([][]unique.Reservation, error) {
+	at := make([]store.Position, 0, len(x.w.rules.View.Shards)*len(candidates))
 	for _, shard := range x.w.rules.View.Shards {
-		for _, c := range claims {
+		for _, c := range candidates {
 			at = append(at, store.Position{Shard: shard.ID, Token: c.Token})
 		}
 	}
 	records, err := x.readLinearizable(ctx, at)
-	found := make([][]unique.Reservation, len(claims))
+	found := make([][]unique.Reservation, len(candidates))
 	for k, p := range at {
 		if r, there := command.DecodeReservation(p.Token, records.At(k)); there {
-			found[k%len(claims)] = append(found[k%len(claims)], unique.Reservation{Shard: p.Shard, Reservation: r})
+			found[k%len(candidates)] = append(found[k%len(candidates)], unique.Reservation{Shard: p.Shard, Reservation: r})
 		}
 	}
 	return found, err
 }
 
 // CheckHolders implements [unique.Store].
-func (x *reserver) CheckHolders(ctx context.Context, claims []*unique.Claim) error {
+func (x *reserver) CheckHolders(ctx context.Context, candidates []*unique.Candidate) error {
 	x.holders = map[cloakroom.RecordToken][]holder{}
 	err := x.eachField(ctx, func(f *access.Field, query *search.Query) error {
 		var values [][]byte
 		securemem.Do(func() {
-			for _, c := range claims {
-				if v := x.claims[c.Token].value; v.field == f {
+			for _, c := range candidates {
+				if v := x.candidates[c.Token].value; v.field == f {
 					values = append(values, v.value)
 					query.AddValue(v.value)
 				}
@@ -136,8 +136,8 @@ func (x *reserver) CheckHolders(ctx context.Context, claims []*unique.Claim) err
 		return x.noteHolders(ctx, f, query, hits)
 	})
 	lost := x.hasLoss()
-	for _, c := range claims {
-		if v := x.claims[c.Token].value; x.taken(v) {
+	for _, c := range candidates {
+		if v := x.candidates[c.Token].value; x.taken(v) {
 			c.Err = cloakroom.ErrValueTaken
 		} else if lost && !x.restores(v) {
 			c.Err = errMayBeHeld
@@ -197,7 +197,7 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 			if _, lives := f.LiveHeader(encrypted, records.Time); lives {
 				x.holders[token] = append(x.holders[token], h)
 				err = unreadable
-			} else if c := x.claims[token]; c == nil || !x.isOwn(c.value, &h) {
+			} else if c := x.candidates[token]; c == nil || !x.isOwn(c.value, &h) {
 				lapsed = append(lapsed, i)
 			}
 		}
