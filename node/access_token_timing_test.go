@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"cloakroom/node"
-	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/membership"
 	"cloakroom/securemem"
 )
@@ -55,9 +54,9 @@ func secretChecks(t *testing.T) []secretCheck {
 	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "timed", Token: slices.Clone(token), Grant: cfg.Principals[0].Grant})
 	})
-	service := h.node.APIService()
+	callers := h.node.APICallers()
 	knowsToken := func(sent []byte) bool {
-		_, err := service.Authenticate(sent, "")
+		_, err := callers.Authenticate(sent, "")
 		return err == nil
 	}
 
@@ -66,10 +65,10 @@ func secretChecks(t *testing.T) []secretCheck {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tagAt, grants, origin := len(grant)-securemem.TagBytes, service.(api.Grants), []byte(shopOrigin)
+	tagAt, origin := len(grant)-securemem.TagBytes, []byte(shopOrigin)
 	grantText := func(grant []byte) []byte { return base64.RawURLEncoding.AppendEncode([]byte(prefix), grant) }
 	opens := func(sent []byte) bool {
-		_, err := grants.OpenGrant(sent, origin)
+		_, err := callers.OpenGrant(sent, origin)
 		return err == nil
 	}
 

@@ -278,7 +278,7 @@ func TestABindingOutlastsARehearsalAndARecoveryButNoBackupUndoesARemoval(t *test
 
 func BenchmarkAuthenticate(b *testing.B) {
 	n, key := startBenchNode(b), jwttest.NewKey("1")
-	manager := n.caller.Name()
+	manager := n.caller.Principal
 	set, err := n.Operators().SetPlatform(b.Context(), manager, new(platformWith("k8s", key)))
 	if err == nil {
 		_, err = n.Operators().Ask(b.Context(), manager, sysapi.Grant{Name: "web", Actions: []string{"status"}, Workload: "k8s/web"})
@@ -286,7 +286,7 @@ func BenchmarkAuthenticate(b *testing.B) {
 	for name, token := range map[string][]byte{"static": []byte(allToken), "jwt": []byte(key.JWT(set.Audience, "web", time.Hour))} {
 		b.Run(name, func(b *testing.B) {
 			for err == nil && b.Loop() {
-				_, err = n.APIService().Authenticate(token, "")
+				_, err = n.APICallers().Authenticate(token, "")
 			}
 			if err != nil {
 				b.Fatal(err)

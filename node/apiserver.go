@@ -7,8 +7,9 @@ import (
 	"net/http"
 	"slices"
 
-	"cloakroom/internal/actions"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
+	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects"
 )
 
@@ -16,8 +17,9 @@ import (
 // listener. Close stops the server. Serve fails if the server does not pass [api.SelfTest].
 func (n *Node) Serve(listener net.Listener) error {
 	cfg := api.Config{
-		Service:       n.service,
-		Grants:        &n.apiService,
+		Callers:       apiCallers{n},
+		Monitor:       apiMonitor{n},
+		Routes:        &n.routes,
 		Pool:          n.memory.Pool(),
 		Listener:      listener,
 		TLS:           n.apiTLS(),
@@ -80,50 +82,49 @@ func (n *Node) LimitCallers(connections, requests, streams, streamsPerPrincipal 
 	return nil
 }
 
-// apiService implements api.Service. Requests about subjects go straight to the embedded service.
-// That service is nil until the node has its keys, but Authenticate rejects every caller until then.
-type apiService struct {
-	*subjects.Service
-	subjects.Rights
-	node *Node
-}
+// apiCallers implements [api.Callers]. It rejects every caller until the node has its keys and has filled its routes.
+type apiCallers struct{ node *Node }
 
-// Authenticate implements api.Service.
-func (s *apiService) Authenticate(token []byte, from string) (api.Caller, error) {
-	if err := s.node.checkServing(); err != nil {
+func (c apiCallers) Authenticate(token []byte, from string) (*access.Caller, error) {
+	if err := c.node.checkServing(); err != nil {
 		return nil, err
 	}
-	return s.Service.Authenticate(token, from)
+	return c.node.unsealed.Load().subjects.Authenticate(token, from)
 }
 
-// Refused implements api.Service.
-func (s *apiService) Refused(ctx context.Context, req *api.Request, call string, why error) error {
-	return subjects.Refused(ctx, s.node.audit, req, call, why)
+func (c apiCallers) OpenGrant(grant, origin []byte) (api.Holder, error) {
+	if err := c.node.checkServing(); err != nil {
+		return api.Holder{}, err
+	}
+	return c.node.unsealed.Load().subjects.OpenGrant(grant, origin)
 }
 
-// PublicKeys implements api.Service.
-func (s *apiService) PublicKeys() ([]byte, error) {
-	if err := s.node.stage.Unsealed(); err != nil {
+func (c apiCallers) Refused(ctx context.Context, req *api.Request, call string, why error) error {
+	return subjects.AuditRefusal(ctx, c.node.audit, req, call, why)
+}
+
+// apiMonitor implements [api.Monitor].
+type apiMonitor struct{ node *Node }
+
+func (m apiMonitor) Ready(verbose bool) ([]byte, error) { return m.node.monitor.Ready(verbose) }
+
+func (m apiMonitor) PublicKeys() ([]byte, error) {
+	if err := m.node.stage.Unsealed(); err != nil {
 		return nil, err
 	}
-	return s.Service.PublicKeys(), nil
+	return m.node.unsealed.Load().subjects.PublicKeys(), nil
 }
 
-// Ready implements api.Service.
-func (s *apiService) Ready(verbose bool) ([]byte, error) { return s.node.monitor.Ready(verbose) }
-
-// Status implements api.Service.
-func (s *apiService) Status(ctx context.Context, req *api.Request) ([]byte, error) {
-	if err := s.Permit(ctx, req, actions.Status); err != nil {
+func (m apiMonitor) Status(ctx context.Context, req *api.Request) ([]byte, error) {
+	if err := m.node.unsealed.Load().subjects.Permit(ctx, req, policy.Status); err != nil {
 		return nil, err
 	}
-	return s.node.monitor.Status()
+	return m.node.monitor.Status()
 }
 
-// Metrics implements api.Service.
-func (s *apiService) Metrics(ctx context.Context, req *api.Request) (http.Handler, error) {
-	if err := s.Permit(ctx, req, actions.Metrics); err != nil {
+func (m apiMonitor) Metrics(ctx context.Context, req *api.Request) (http.Handler, error) {
+	if err := m.node.unsealed.Load().subjects.Permit(ctx, req, policy.Metrics); err != nil {
 		return nil, err
 	}
-	return s.node.metrics, nil
+	return m.node.metrics, nil
 }

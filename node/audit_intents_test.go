@@ -13,6 +13,7 @@ import (
 	"cloakroom"
 	"cloakroom/internal/actions"
 	"cloakroom/node/audit"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
@@ -80,7 +81,7 @@ func TestAUniqueValueTakeoverThatLosesToAClaimIsAuditedAsAConflict(t *testing.T)
 		h := mustStart(t, withUniqueEmail)
 		first := h.deposit(signUp("a@example.org"))
 		claimed := false
-		req := &api.Request{Caller: must[api.Caller](t)(h.node.APIService().Authenticate([]byte(allToken), ""))}
+		req := &api.Request{Caller: must[*access.Caller](t)(h.node.APICallers().Authenticate([]byte(allToken), ""))}
 		req.Core = afterAudit(func() {
 			if !claimed && strings.Contains(h.node.AuditLines(), "unique-takeover") {
 				claimed = true
@@ -88,7 +89,7 @@ func TestAUniqueValueTakeoverThatLosesToAClaimIsAuditedAsAConflict(t *testing.T)
 			}
 		})
 		email := api.FieldValue{Name: []byte("email"), Kind: api.String, Value: []byte("a@example.org")}
-		_, err := h.node.APIService().Deposit(t.Context(), req, &api.Deposit{Fields: []api.FieldValue{email}})
+		_, err := h.node.APIRoutes().Writer.Deposit(t.Context(), &api.WriteRequest{Request: req}, &api.Deposit{Fields: []api.FieldValue{email}})
 		if !claimed || !errors.Is(err, cloakroom.ErrValueTaken) {
 			t.Fatalf("got %v, want the claim to win", err)
 		}

@@ -22,8 +22,9 @@ func (n *Node) ServeBrowsers(listener net.Listener, b Browser) error {
 		b.TLS = n.apiTLS()
 	}
 	server, err := api.New(api.Config{
-		Service:  n.service,
-		Grants:   &n.apiService,
+		Callers:  apiCallers{n},
+		Monitor:  apiMonitor{n},
+		Routes:   &n.routes,
 		Pool:     n.memory.Pool(),
 		Listener: listener,
 		TLS:      b.TLS,
@@ -41,12 +42,4 @@ func (n *Node) ServeBrowsers(listener net.Listener, b Browser) error {
 	}
 	n.browser.Store(serve(server))
 	return nil
-}
-
-// OpenGrant implements api.Grants.
-func (f *apiService) OpenGrant(grant, origin []byte) (api.Holder, error) {
-	if err := f.node.checkServing(); err != nil {
-		return api.Holder{}, err
-	}
-	return f.Service.OpenGrant(grant, origin)
 }

@@ -46,7 +46,7 @@ func TestJoiningNodeGetsNoKeysUntilACustodianAdmitsItsFingerprint(t *testing.T) 
 		}
 		c = e.restart(c) // it still waits after a restart
 		c.waitStage(node.Pending)
-		if caller, err := c.node.APIService().Authenticate([]byte("token"), ""); !errors.Is(err, cloakroom.ErrSealed) {
+		if caller, err := c.node.APICallers().Authenticate([]byte("token"), ""); !errors.Is(err, cloakroom.ErrSealed) {
 			t.Error("a pending node knows", caller, err)
 		}
 		if list, err := e.node.Operators().Nodes(t.Context()); err != nil || !list[1].Waits || list[0].Waits {

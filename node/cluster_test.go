@@ -53,7 +53,7 @@ func TestASchemaIsInForceEverywhere(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3)
 		for epoch := 1; epoch <= 8; epoch++ {
-			caller, err := nodes[1].node.APIService().Authenticate([]byte(allToken), "")
+			caller, err := nodes[1].node.APICallers().Authenticate([]byte(allToken), "")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -64,7 +64,7 @@ func TestASchemaIsInForceEverywhere(t *testing.T) {
 			}
 			for i := range 8 {
 				deposit := &api.Deposit{Fields: []api.FieldValue{{Name: []byte("display_name"), Kind: api.String, Value: []byte("Ada")}}}
-				if _, err := nodes[1].node.APIService().Deposit(t.Context(), &api.Request{Caller: caller}, deposit); err != nil {
+				if _, err := nodes[1].node.APIRoutes().Writer.Deposit(t.Context(), &api.WriteRequest{Request: &api.Request{Caller: caller}}, deposit); err != nil {
 					t.Fatalf("epoch %d, deposit %d at another node: %v", epoch, i, err)
 				}
 			}

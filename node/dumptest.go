@@ -28,8 +28,9 @@ func (n *Node) TellKeys(out io.Writer) error {
 // LeakForTest makes the node leak on purpose: values pass through the Go heap, and copies of the keys
 // stay there. Call it before Serve.
 func (n *Node) LeakForTest() error {
-	leak := &leaky{Service: n.service}
-	n.service = leak
+	leak := &leaky{Reader: n.routes.Reader, Writer: n.routes.Writer}
+	n.routes.Reader = leak
+	n.routes.Writer = leak
 	for _, key := range n.keys.Keyring().RawKeysForTest() {
 		raw := make([]byte, len(key.Inverted))
 		for i, b := range key.Inverted {
@@ -47,10 +48,11 @@ func (n *Node) LeakForTest() error {
 	return nil
 }
 
-// leaky wraps a service and copies values into strings on the heap, as an ordinary program would. It
+// leaky wraps reads and writes, and copies values into strings on the heap, as an ordinary program would. It
 // also holds copies of the keys. All of them live as long as the node, to prove that the dump test detects a leak.
 type leaky struct {
-	api.Service
+	api.Reader
+	api.Writer
 	keys   [][]byte
 	blocks []cipher.Block
 
@@ -64,17 +66,17 @@ func (c *leaky) keep(value []byte) {
 	c.strings = append(c.strings, string(value))
 }
 
-// Deposit implements api.Service.
-func (c *leaky) Deposit(ctx context.Context, req *api.Request, d *api.Deposit) (api.Deposited, error) {
+// Deposit implements api.Writer.
+func (c *leaky) Deposit(ctx context.Context, req *api.WriteRequest, d *api.Deposit) (api.Deposited, error) {
 	for _, f := range d.Fields {
 		c.keep(f.Value)
 	}
-	return c.Service.Deposit(ctx, req, d)
+	return c.Writer.Deposit(ctx, req, d)
 }
 
-// Get implements api.Service.
+// Get implements api.Reader.
 func (c *leaky) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, q *api.Query, reply *api.SubjectReply) error {
-	err := c.Service.Get(ctx, req, id, q, reply)
+	err := c.Reader.Get(ctx, req, id, q, reply)
 	if content, fault := reply.Content(); fault == nil {
 		c.keep(content)
 	}

@@ -51,9 +51,6 @@ func (cfg *Config) DelayLoader(d time.Duration) {
 	cfg.beforeLoad = func(ctx context.Context) { _ = wait.For(ctx, d) }
 }
 
-// APIService returns the service behind the API server.
-func (n *Node) APIService() api.Service { return &n.apiService }
-
 // Gate returns a gate like that of the API.
 func (n *Node) Gate() *gate.Gate {
 	return &gate.Gate{Log: n.audit, Trail: n.unsealed.Load().trail, Budgets: n.unsealed.Load().budgets, Records: n.keys.Records()}
@@ -532,3 +529,12 @@ func (n *Node) FillAuditLog(bytes int) {
 		n.audit.Note(&entry)
 	}
 }
+
+// APICallers returns the service that identifies the API server's callers.
+func (n *Node) APICallers() api.Callers { return apiCallers{n} }
+
+// APIMonitor returns the service that describes the node to them.
+func (n *Node) APIMonitor() api.Monitor { return apiMonitor{n} }
+
+// APIRoutes returns the other services behind the API server. The node must have its keys.
+func (n *Node) APIRoutes() *api.Routes { return &n.routes }

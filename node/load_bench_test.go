@@ -7,13 +7,14 @@ import (
 
 	"cloakroom"
 	"cloakroom/node"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 )
 
 // benchNode is a node that is called directly, without the HTTP server.
 type benchNode struct {
 	*node.Node
-	caller api.Caller
+	caller *access.Caller
 }
 
 func startBenchNode(b *testing.B) *benchNode {
@@ -25,7 +26,7 @@ func startBenchNode(b *testing.B) *benchNode {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { n.Close() })
-	caller, err := n.APIService().Authenticate([]byte(allToken), "")
+	caller, err := n.APICallers().Authenticate([]byte(allToken), "")
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -40,7 +41,7 @@ func depositOf(domain string) *api.Deposit {
 
 func (n *benchNode) upsert(b *testing.B, person int, domain string) cloakroom.Pseudonym {
 	source := &api.Source{Issuer: []byte("https://login.example.org"), Subject: fmt.Appendf(nil, "subject-%d", person)}
-	done, err := n.APIService().Upsert(context.Background(), &api.Request{Caller: n.caller}, source, depositOf(domain))
+	done, err := n.APIRoutes().Sources.Upsert(context.Background(), &api.WriteRequest{Request: &api.Request{Caller: n.caller}}, source, depositOf(domain))
 	if err != nil {
 		b.Fatal(err)
 	}

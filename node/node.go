@@ -15,6 +15,7 @@
 // These packages serve callers, and all but operator are in node/internal:
 //
 //	api         the HTTP server for services
+//	access      who a caller is, and the rules that its requests are checked against
 //	subjects    the request path: reads, writes, searches, erasures, events, expiry
 //	operator    the HTTP server for operators, with which each feature registers its handlers
 //	admin       status, members, principals, settings, recovery
@@ -109,8 +110,7 @@ type Node struct {
 
 	backupRestores atomic.Pointer[directory.RestoreHistory] // nil until this start has read the directory of the backup that it restores
 
-	apiService     apiService
-	service        api.Service // &apiService; the dump test wraps it
+	routes         api.Routes // empty until the node has its keys
 	server         *runningServer
 	browser        atomic.Pointer[runningServer]
 	operatorServer *operator.Server // nil until ServeOperators

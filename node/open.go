@@ -40,7 +40,6 @@ func Open(_ context.Context, cfg Config) (*Node, error) {
 	n.openFiles = openFiles(openFileLimit() / max(cfg.Memory.Share, 1)) // the nodes of one process share the limit
 	n.ending.sealed = make(chan struct{})
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.apiService.node, n.service = n, &n.apiService
 	n.stage.Logger, n.metrics = cfg.Logger, metrics.New(n.sample, n.publicSample)
 	for _, open := range []func() error{n.openFolder, n.openMemory, n.openAudit, n.openMembership, n.checkRestoreShare, n.openAdmin} {
 		if err := open(); err != nil {

@@ -251,11 +251,17 @@ func (c *duringDerivation) Gone() bool {
 // slowRequest returns a request with the token, during whose derivation do runs.
 func (h *testNode) slowRequest(token string, do func()) *api.Request {
 	h.t.Helper()
-	caller, err := h.node.APIService().Authenticate([]byte(token), "")
+	caller, err := h.node.APICallers().Authenticate([]byte(token), "")
 	if err != nil {
 		h.t.Fatal(err)
 	}
 	return &api.Request{Caller: caller, Client: &duringDerivation{do: do}}
+}
+
+// slowWrite is slowRequest for a write.
+func (h *testNode) slowWrite(token string, do func()) *api.WriteRequest {
+	h.t.Helper()
+	return &api.WriteRequest{Request: h.slowRequest(token, do)}
 }
 
 // getWith reads a subject without HTTP.
@@ -266,7 +272,7 @@ func (h *testNode) getWith(req *api.Request, d deposited) (string, error) {
 	}
 	defer reply.Release()
 	id, _ := cloakroom.ParsePseudonym([]byte(d.ID))
-	if err := h.node.APIService().Get(h.t.Context(), req, id, &api.Query{}, reply); err != nil {
+	if err := h.node.APIRoutes().Reader.Get(h.t.Context(), req, id, &api.Query{}, reply); err != nil {
 		return "", err
 	}
 	content, err := reply.Content()
@@ -296,16 +302,16 @@ func TestACallHonoursAnErasureOrRevocationMadeDuringItsKeyDerivation(t *testing.
 		}
 
 		value := api.Deposit{Fields: []api.FieldValue{{Name: []byte("passport"), Kind: api.String, Value: []byte("X2")}}}
-		service, erased, kept := h.node.APIService(), h.deposit(ada), inDomain("clinic")
-		if _, err := service.Patch(t.Context(), h.slowRequest(allToken, func() { erase(erased) }), idOf(t, erased.ID), &value); !errors.Is(err, cloakroom.ErrErased) {
+		routes, erased, kept := h.node.APIRoutes(), h.deposit(ada), inDomain("clinic")
+		if _, err := routes.Writer.Patch(t.Context(), h.slowWrite(allToken, func() { erase(erased) }), idOf(t, erased.ID), &value); !errors.Is(err, cloakroom.ErrErased) {
 			t.Errorf("a write and an erasure: %v", err)
 		}
 		block := func() { h.callWithRetry("POST", bySource+"/block", sourceMember(issuer, "s1")).want(t, 200, "") }
-		if _, err := service.Upsert(t.Context(), h.slowRequest(allToken, block), &api.Source{Issuer: []byte(issuer), Subject: []byte("s1")}, &value); !errors.Is(err, cloakroom.ErrBlocked) {
+		if _, err := routes.Sources.Upsert(t.Context(), h.slowWrite(allToken, block), &api.Source{Issuer: []byte(issuer), Subject: []byte("s1")}, &value); !errors.Is(err, cloakroom.ErrBlocked) {
 			t.Errorf("a login and a block: %v", err)
 		}
 		value.Domain = []byte("clinic")
-		if _, err := service.Put(t.Context(), h.slowRequest("token-clinic", func() { revoke("clinic") }), idOf(t, kept.ID), &value); !errors.Is(err, cloakroom.ErrDenied) {
+		if _, err := routes.Writer.Put(t.Context(), h.slowWrite("token-clinic", func() { revoke("clinic") }), idOf(t, kept.ID), &value); !errors.Is(err, cloakroom.ErrDenied) {
 			t.Errorf("a write and a revocation: %v", err)
 		}
 		h.wantValues(kept, passport)

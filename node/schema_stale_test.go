@@ -19,7 +19,7 @@ const newerSchema = `{"epoch":1,"fields":[{"name":"display_name","type":"text","
 // schema changed, after some shards, not all, have seen the change.
 func staleBatch(t *testing.T, h *testNode, token, purpose string) []api.Deposited {
 	t.Helper()
-	caller, err := h.node.APIService().Authenticate([]byte(token), "")
+	caller, err := h.node.APICallers().Authenticate([]byte(token), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func staleBatch(t *testing.T, h *testNode, token, purpose string) []api.Deposite
 	}
 	results := make([]api.Deposited, len(items))
 	req := &api.Request{Caller: caller, Purpose: []byte(purpose)}
-	if err := h.node.APIService().DepositBatch(t.Context(), req, items, results); err != nil {
+	if err := h.node.APIRoutes().Writer.DepositBatch(t.Context(), &api.WriteRequest{Request: req}, api.Batch{Items: items}, results); err != nil {
 		t.Fatalf("deposit under an old schema: %v", err)
 	}
 	return results

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/securemem"
 )
@@ -160,7 +161,7 @@ func TestASchemaChangeHoldsOnEveryNodeAtOnce(t *testing.T) {
 // in flight, and at a node that has not yet seen the change.
 type staleCaller struct {
 	h      *testNode
-	caller api.Caller
+	caller *access.Caller
 	pool   *securemem.Pool
 }
 
@@ -168,7 +169,7 @@ func (h *testNode) newStaleCaller(pool *securemem.Pool) *staleCaller {
 	h.t.Helper()
 	s := &staleCaller{h: h, pool: pool}
 	err := s.retry(func() (err error) {
-		s.caller, err = h.node.APIService().Authenticate([]byte(allToken), "")
+		s.caller, err = h.node.APICallers().Authenticate([]byte(allToken), "")
 		return err
 	})
 	if err != nil {
@@ -197,7 +198,7 @@ func (s *staleCaller) get(id string) (string, error) {
 	}
 	defer reply.Release()
 	err = s.retry(func() error {
-		return s.h.node.APIService().Get(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, idOf(s.h.t, id), &api.Query{}, reply)
+		return s.h.node.APIRoutes().Reader.Get(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, idOf(s.h.t, id), &api.Query{}, reply)
 	})
 	if err != nil {
 		return "", err
@@ -216,7 +217,7 @@ func (s *staleCaller) resolve(id, field string) (string, error) {
 	}
 	defer reply.Release()
 	err = s.retry(func() error {
-		return s.h.node.APIService().Resolve(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, q, reply)
+		return s.h.node.APIRoutes().Reader.Resolve(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, q, reply)
 	})
 	if err != nil {
 		return "", err
@@ -229,7 +230,7 @@ func (s *staleCaller) resolve(id, field string) (string, error) {
 func (s *staleCaller) deposit(req *api.Request, fields []api.FieldValue) error {
 	s.h.t.Helper()
 	return s.retry(func() error {
-		_, err := s.h.node.APIService().Deposit(s.h.t.Context(), req, &api.Deposit{Fields: fields})
+		_, err := s.h.node.APIRoutes().Writer.Deposit(s.h.t.Context(), &api.WriteRequest{Request: req}, &api.Deposit{Fields: fields})
 		return err
 	})
 }

@@ -18,12 +18,12 @@ func TestFirstStartBootstrapsTheCluster(t *testing.T) {
 		s := newCluster(t, options{disk: "continuous", shards: 2})
 		n, cfg, made := s.node, s.cfg, s.made
 		for _, token := range made.Tokens {
-			caller, err := n.APIService().Authenticate([]byte(secretText(token.Token)), "")
-			if err != nil || caller.Name() != token.Principal {
+			caller, err := n.APICallers().Authenticate([]byte(secretText(token.Token)), "")
+			if err != nil || caller.Principal != token.Principal {
 				t.Errorf("token of %s: %v, %v", token.Principal, caller, err)
 			}
 		}
-		if _, err := n.APIService().Authenticate([]byte("another"), ""); !errors.Is(err, cloakroom.ErrUnauthenticated) {
+		if _, err := n.APICallers().Authenticate([]byte("another"), ""); !errors.Is(err, cloakroom.ErrUnauthenticated) {
 			t.Errorf("another token: %v", err)
 		}
 		view := n.DirectoryView()
@@ -208,12 +208,12 @@ func TestUnsealingAStoppedClusterRestoresItsTokensAndSchema(t *testing.T) {
 		s := newCluster(t, options{disk: "continuous"})
 		s.close()
 		n, made := s.startSealed().node, s.made
-		if _, err := n.APIService().Authenticate([]byte(secretText(made.Tokens[0].Token)), ""); !errors.Is(err, cloakroom.ErrSealed) {
+		if _, err := n.APICallers().Authenticate([]byte(secretText(made.Tokens[0].Token)), ""); !errors.Is(err, cloakroom.ErrSealed) {
 			t.Errorf("a token while it is sealed: %v", err)
 		}
 		s.unseal(s.testNode).waitReady()
 		for _, token := range made.Tokens {
-			if caller, err := n.APIService().Authenticate([]byte(secretText(token.Token)), ""); err != nil || caller.Name() != token.Principal {
+			if caller, err := n.APICallers().Authenticate([]byte(secretText(token.Token)), ""); err != nil || caller.Principal != token.Principal {
 				t.Errorf("token of %s: %v, %v", token.Principal, caller, err)
 			}
 		}

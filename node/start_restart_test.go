@@ -18,7 +18,7 @@ import (
 func (s *testCluster) wantPrincipals(i *testNode) {
 	s.t.Helper()
 	for _, token := range s.made.Tokens {
-		if c, err := i.node.APIService().Authenticate([]byte(secretText(token.Token)), ""); err != nil || c.Name() != token.Principal {
+		if c, err := i.node.APICallers().Authenticate([]byte(secretText(token.Token)), ""); err != nil || c.Principal != token.Principal {
 			s.t.Errorf("%s: token of %s: %v, %v", i.node.Name(), token.Principal, c, err)
 		}
 	}
@@ -41,7 +41,7 @@ func allNodesComeBack(t *testing.T, mode string, begunAnew int) {
 	}
 	for _, i := range s.nodes {
 		i.waitStage(node.Sealed)
-		if _, err := i.node.APIService().Authenticate([]byte(secretText(s.made.Tokens[0].Token)), ""); !errors.Is(err, cloakroom.ErrSealed) {
+		if _, err := i.node.APICallers().Authenticate([]byte(secretText(s.made.Tokens[0].Token)), ""); !errors.Is(err, cloakroom.ErrSealed) {
 			t.Errorf("a sealed node answers a caller: %v", err)
 		}
 	}
@@ -281,11 +281,11 @@ func TestRemovedNodeStopsServingAndFailsToRestart(t *testing.T) {
 		case <-ctx.Done():
 			t.Fatalf("it goes on: %s\n%s", i.node.Stage(), i.logs)
 		}
-		_, err := i.node.APIService().Authenticate([]byte(secretText(s.made.Tokens[0].Token)), "")
+		_, err := i.node.APICallers().Authenticate([]byte(secretText(s.made.Tokens[0].Token)), "")
 		if i.node.Stage() != node.Removed || !errors.Is(err, cloakroom.ErrStarting) || !strings.Contains(err.Error(), "removed") {
 			t.Errorf("stage %s, answers %v", i.node.Stage(), err)
 		}
-		if _, err := i.node.APIService().Ready(false); err == nil {
+		if _, err := i.node.APIMonitor().Ready(false); err == nil {
 			t.Error("it says that it is ready")
 		}
 		s.kill("n3")

@@ -6,12 +6,12 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/wait"
-	"cloakroom/node/internal/api"
+	"cloakroom/node/internal/access"
 )
 
 // mayRebalance reports whether a caller's old connection should end. A large budget counts a person once at each node,
 // so its caller stays, unless the operator has turned read replicas on to spread the reads.
-func (n *Node) mayRebalance(caller api.Caller) bool {
+func (n *Node) mayRebalance(caller *access.Caller) bool {
 	view := n.cluster.Directory()
 	if n.cfg.KeepConnections || view.JoinedNodes() < 2 {
 		return false
@@ -19,7 +19,7 @@ func (n *Node) mayRebalance(caller api.Caller) bool {
 	if view.Settings.ReadReplicas {
 		return true
 	}
-	principal := view.PrincipalNamed(caller.Name())
+	principal := view.PrincipalNamed(caller.Principal)
 	return principal != nil && !hasLargeBudget(&principal.Grant)
 }
 

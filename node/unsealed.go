@@ -125,14 +125,14 @@ func (u *unsealed) close() error {
 	return nil
 }
 
-// unseal builds the part of the node that needs the keys, and connects the servers to it. The fields of n.apiService need no
-// lock: the servers read them only once the stage is Starting, and the stage is set atomically afterwards.
+// unseal builds the part of the node that needs the keys, and connects the servers to it. n.routes needs no
+// lock: the servers read it only once the stage is Starting, and the stage is set atomically afterwards.
 func (n *Node) unseal(context.Context) error {
 	u, err := newUnsealed(n)
 	if err != nil {
 		return err
 	}
-	n.apiService.Service, n.apiService.Rights = u.subjects, subjects.RightsOf(u.subjects)
+	n.routes = u.subjects.Routes()
 	n.unsealed.Store(u)
 	return nil
 }

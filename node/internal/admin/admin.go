@@ -24,6 +24,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/audittrail"
 	"cloakroom/node/internal/backups"
@@ -89,7 +90,7 @@ type Config struct {
 
 // Callers identifies principals by their bearer tokens.
 type Callers interface {
-	Authenticate(token []byte, from string) (api.Caller, error)
+	Authenticate(token []byte, from string) (*access.Caller, error)
 	CredentialOf(tokenHash [sha256.Size]byte) directory.Digest
 }
 

@@ -36,7 +36,7 @@ func (az *Authorizer) Authenticate(token []byte, from string) (string, error) {
 	if err != nil {
 		return "", az.withAdvice(err)
 	}
-	return c.Name(), nil
+	return c.Principal, nil
 }
 
 // founding reports whether this node is still storing the cluster's first principals, or is restoring a backup. If it were

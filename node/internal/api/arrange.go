@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"net/http"
 
 	"cloakroom"
@@ -10,6 +11,9 @@ import (
 
 // MaxArranged bounds the ids of one arrange.
 const MaxArranged = 5000
+
+// ArrangeFunc filters and sorts the given people by a field.
+type ArrangeFunc func(ctx context.Context, req *Request, a *Arrange) (Arranged, error)
 
 // Arrange is a request to filter and sort the given people by a field.
 type Arrange struct {
@@ -38,7 +42,7 @@ func handleArrange(x *exchange) (err error) {
 	if err := x.setPurpose(purpose); err != nil {
 		return err
 	}
-	done, err := x.server.service.Arrange(x.ctx, &x.req, &a)
+	done, err := x.server.routes.Arrange(x.ctx, &x.req, &a)
 	if err != nil {
 		return err
 	}

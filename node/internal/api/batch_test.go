@@ -12,8 +12,8 @@ func TestABatchAllocatesNothingPerItem(t *testing.T) {
 	d := testDecoder()
 	n := testing.AllocsPerRun(5, func() {
 		d.fields = nil
-		if items, err := d.batch(body); err != nil || len(items) != 1000 {
-			t.Fatalf("got %d items and %v, want 1000", len(items), err)
+		if batch, err := d.batch(body); err != nil || len(batch.Items) != 1000 {
+			t.Fatalf("got %d items and %v, want 1000", len(batch.Items), err)
 		}
 	})
 	if n > 8 {

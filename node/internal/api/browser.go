@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"io"
 	"maps"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/httpspec"
+	"cloakroom/node/internal/access"
 	"cloakroom/securemem"
 )
 
@@ -19,6 +21,26 @@ import (
 type Browser struct {
 	Script string       // served at /cloakroom.js
 	Demo   http.Handler // serves /demo and below; nil: there is none
+}
+
+// Holders serves the calls that carry a browser grant.
+type Holders interface {
+	// AdmitGrant counts one request against the limit of a caller that [Callers.OpenGrant] returned.
+	AdmitGrant(caller *access.Caller) error
+	// CloseGrant wipes such a caller.
+	CloseGrant(caller *access.Caller)
+	// ResolveGranted is [Reader.Resolve] for exactly the people of the grant.
+	ResolveGranted(ctx context.Context, req *Request, q *Query, reply *ResolveReply) error
+	// WriteGranted stores a form. With put, the grant must be for a new person.
+	WriteGranted(ctx context.Context, req *WriteRequest, id cloakroom.Pseudonym, d *Deposit, put bool) (Deposited, error)
+}
+
+// Holder is the browser that has sent a grant.
+type Holder struct {
+	Caller    *access.Caller // nil: the grant is not valid
+	ForOrigin bool           // this cluster made the grant for the page's origin, so the page may see the answer
+	MaxBody   int
+	Creates   bool // the grant is for a new person
 }
 
 // browser is the state of a browser listener.
@@ -102,7 +124,7 @@ func handlePreflight(x *exchange) error {
 // authenticateGrant is [exchange.authenticate] at the browser listener.
 func (x *exchange) authenticateGrant(grant []byte) error {
 	origin, _, _ := single(x.r.Header, "Origin")
-	holder, err := x.server.grants.OpenGrant(grant, bytesOf(origin))
+	holder, err := x.server.callers.OpenGrant(grant, bytesOf(origin))
 	if holder.ForOrigin {
 		x.allowOrigin()
 	}
@@ -112,14 +134,14 @@ func (x *exchange) authenticateGrant(grant []byte) error {
 		x.req.Caller, x.holder = holder.Caller, holder
 	}
 	if err == nil && first {
-		err = x.server.grants.AdmitGrant(holder.Caller)
+		err = x.server.routes.Holders.AdmitGrant(holder.Caller)
 	}
 	return err
 }
 
 func (x *exchange) closeGrant() {
 	if x.holder.Caller != nil {
-		x.server.grants.CloseGrant(x.holder.Caller)
+		x.server.routes.Holders.CloseGrant(x.holder.Caller)
 	}
 }
 
@@ -171,14 +193,11 @@ func handleWriteGranted(x *exchange) error {
 	if mergesObjects(x.r.Header, x.subject.Fields) {
 		return errMergesObjects
 	}
-	done, err := x.server.grants.WriteGranted(x.ctx, &x.req, id, &x.subject, x.r.Method == http.MethodPut)
+	done, err := x.server.routes.Holders.WriteGranted(x.ctx, &x.write, id, &x.subject, x.r.Method == http.MethodPut)
 	if err != nil {
 		return err
 	}
-	if done.Created {
-		return x.sendDeposited(http.StatusCreated, &done)
-	}
-	return x.sendDeposited(http.StatusOK, &done)
+	return x.sendDeposited(done.status(), &done)
 }
 
 // handleDemo passes a request to the demo's handler, and its whole answer back.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
 
 	"cloakroom"
@@ -10,6 +11,9 @@ import (
 
 // MaxChecked is how many people one check may name.
 const MaxChecked = 1000
+
+// CheckFunc returns the state of each person.
+type CheckFunc func(ctx context.Context, req *Request, check *Check) ([]cloakroom.State, error)
 
 // Check asks for the state of each person, such as absent, stored or erased, as a deposit would find it. It changes nothing.
 type Check struct {
@@ -40,7 +44,7 @@ func handleCheck(x *exchange) (err error) {
 	if err != nil {
 		return err
 	}
-	states, err := x.server.service.Check(x.ctx, &x.req, &check)
+	states, err := x.server.routes.Check(x.ctx, &x.req, &check)
 	if err != nil {
 		return err
 	}

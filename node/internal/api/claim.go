@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"net/http"
 	"time"
 
@@ -13,6 +14,9 @@ const (
 	defaultProvisional = 7 * 24 * time.Hour
 	maxProvisional     = 90 * 24 * time.Hour
 )
+
+// ClaimFunc ends the provisional state of the subjects with these distinct ids.
+type ClaimFunc func(ctx context.Context, req *Request, ids []cloakroom.Pseudonym) (Claimed, error)
 
 // Claimed is the result of a claim. Each id is in one list.
 type Claimed struct {
@@ -37,7 +41,7 @@ func handleClaim(x *exchange) error {
 	if err != nil {
 		return err
 	}
-	done, err := x.server.service.Claim(x.ctx, &x.req, ids)
+	done, err := x.server.routes.Claim(x.ctx, &x.req, ids)
 	defer done.wipe()
 	if err != nil {
 		return err

@@ -52,14 +52,14 @@ func TestConditionsReachTheService(t *testing.T) {
 	doc, f := loadAPI(t), startServer(t, new(fakeService))
 	for _, tag := range []string{"W/" + testTag, `"fe01020304050607-gzip"`} {
 		a := f.do("PUT", sub, noFields, "If-Match: "+tag)
-		if r := f.service.req; a.status != 200 || !r.HasIfMatch || r.IfMatch != testVersion || r.IfAbsent {
+		if r := f.service.write; a.status != 200 || !r.HasIfMatch || r.IfMatch != testVersion || r.IfAbsent {
 			t.Errorf("%s: %d, %+v", tag, a.status, r)
 		}
 		conform(t, doc, "PUT", sub, noFields, []string{"If-Match: " + tag}, a, true)
 	}
 	f.service.created = true
 	for path, body := range map[string]string{sub: noFields, bySource: `{"fields":{},"subject":"s","issuer":"i"}`} {
-		if a := f.do("PUT", path, body, "If-None-Match: *"); !f.service.req.IfAbsent || a.header.Get("Location") != sub {
+		if a := f.do("PUT", path, body, "If-None-Match: *"); !f.service.write.IfAbsent || a.header.Get("Location") != sub {
 			t.Errorf("%s: %+v, %+v", path, a, f.service.req)
 		}
 	}
@@ -91,7 +91,7 @@ func TestQuotedAndUnquotedIdempotencyKeysAreEquivalent(t *testing.T) {
 	for sent, want := range map[string]string{`k`: `k`, `"k"`: `k`, `"a b"`: `a b`, `"a\"\\"`: `a"\`, `"` + long + `"`: long,
 		`"k`: `"k`, `""`: `""`, `"a"b"`: `"a"b"`, `"a\"`: `"a\"`, `"\n"`: `"\n"`} {
 		a := f.do("POST", "/v1/subjects", noFields, "Idempotency-Key: "+sent)
-		if got := string(f.service.req.IdempotencyKey); a.status != 201 || got != want {
+		if got := string(f.service.write.IdempotencyKey); a.status != 201 || got != want {
 			t.Errorf("%s: %d, key %s", sent, a.status, got)
 		}
 	}

@@ -5,11 +5,38 @@ import (
 	"strings"
 
 	"cloakroom"
+	"cloakroom/internal/drawn"
 	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
-// readConditions fills x.req from the preconditions of a write (RFC 9110, 13.1). It refuses a precondition that
+// WriteRequest is a [Request] with the headers of a call that changes people.
+type WriteRequest struct {
+	*Request
+	// IdempotencyKey is empty when the header is absent.
+	IdempotencyKey []byte
+	// Drawn is the unchecked header Cloakroom-Drawn.
+	Drawn string
+	// IfMatch is the version of the If-Match header.
+	IfMatch    cloakroom.Version
+	HasIfMatch bool
+	// IfAbsent is "If-None-Match: *" on a Put or an Upsert. If the subject exists, the service writes nothing and
+	// returns [cloakroom.ErrVersion].
+	IfAbsent bool
+	// ReplyIndex is the Cloakroom-Index header of the reply. The service appends visible ASCII to ReplyIndex[:0].
+	ReplyIndex []byte
+}
+
+// readWriteHeaders fills x.write.
+func (x *exchange) readWriteHeaders() (err error) {
+	if x.write.IdempotencyKey, err = idempotencyKey(x.r.Header); err != nil {
+		return err
+	}
+	x.write.Drawn, _, _ = single(x.r.Header, drawn.Header) // a faulty one counts as absent
+	return x.readConditions()
+}
+
+// readConditions fills x.write from the preconditions of a write (RFC 9110, 13.1). It refuses a precondition that
 // the call cannot check, because ignoring it could lose a change.
 func (x *exchange) readConditions() error {
 	h := x.r.Header
@@ -21,7 +48,7 @@ func (x *exchange) readConditions() error {
 		if !x.call.creates || len(tags) > 1 || tags[0] != "*" || there {
 			return problem.Malformed("on a write, header If-None-Match must be *, on the PUT of a subject, and without If-Match")
 		}
-		x.req.IfAbsent = true
+		x.write.IfAbsent = true
 	}
 	if err != nil || !there {
 		return err
@@ -29,8 +56,8 @@ func (x *exchange) readConditions() error {
 	if tag == "*" && (x.r.Method == http.MethodPatch || x.r.Method == http.MethodDelete) {
 		return nil // PATCH and DELETE need an existing subject anyway, so "*" adds no condition
 	}
-	x.req.IfMatch, x.req.HasIfMatch = parseTag(tag)
-	if !x.req.HasIfMatch {
+	x.write.IfMatch, x.write.HasIfMatch = parseTag(tag)
+	if !x.write.HasIfMatch {
 		return problem.Malformed("header If-Match must be one quoted version")
 	}
 	return nil
@@ -49,7 +76,7 @@ func parseTag(tag string) (version cloakroom.Version, ok bool) {
 
 // unchanged reports whether the If-None-Match header of a read matches reply.
 func (x *exchange) unchanged(reply *SubjectReply) bool {
-	if x.req.Narrowed {
+	if reply.Narrowed {
 		return false // the caller may have cached a wider answer with the same version
 	}
 	if reply.Lapsed || reply.values < len(x.query.Fields) {

@@ -9,12 +9,17 @@ import (
 	"time"
 
 	"cloakroom/internal/wait"
+	"cloakroom/node/internal/access"
 	"cloakroom/securemem"
 )
 
 // Config configures a [Server]. It has no clock, because socket deadlines use the system's.
 type Config struct {
-	Service  Service
+	Callers Callers
+	Monitor Monitor
+	// Routes is read only for a caller whom Callers has accepted. So a node may fill it later, when it gets its keys.
+	Routes *Routes
+
 	Pool     *securemem.Pool // source of request and reply buffers
 	Listener net.Listener    // owned by the server from New on
 	TLS      *tls.Config     // nil: no TLS; cloned
@@ -22,7 +27,6 @@ type Config struct {
 	Logger   *slog.Logger // nil: no log
 
 	ExchangeCode CodeExchanger // nil: POST /v1/token is not served
-	Grants       Grants        // nil: there are no browser grants
 	Browser      *Browser      // nil: this is the API for services
 
 	// PublicMetrics returns a page to serve instead of a refusal at /metrics, or nil to keep the refusal.
@@ -31,7 +35,7 @@ type Config struct {
 
 	// MayRebalance reports whether an answer to that caller may end a connection that is 30 to 60 seconds old.
 	// nil: no connection ends for its age.
-	MayRebalance func(Caller) bool
+	MayRebalance func(*access.Caller) bool
 
 	// Observe, if not nil, is called for every answered call with its name, its status, and the time from
 	// its header to the last byte written.
@@ -58,11 +62,8 @@ func (cfg Config) clone() (Config, error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	var faults []error
-	if cfg.Service == nil {
-		faults = append(faults, errors.New("service is missing"))
-	}
-	if cfg.Browser != nil && cfg.Grants == nil {
-		faults = append(faults, errors.New("a browser listener needs grants"))
+	if cfg.Callers == nil || cfg.Monitor == nil || cfg.Routes == nil {
+		faults = append(faults, errors.New("a service is missing: callers, monitor or routes"))
 	}
 	if cfg.Pool == nil {
 		faults = append(faults, errors.New("pool is missing"))

@@ -7,11 +7,13 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"cloakroom/node/internal/access"
 )
 
 // dialExpired returns a connection that has reached its age from the start.
 func dialExpired(t *testing.T, direct, mayRebalance bool) (*testServer, net.Conn, *bufio.Reader) {
-	f := startServer(t, &fakeService{}, func(c *Config) { c.MayRebalance = func(Caller) bool { return mayRebalance } })
+	f := startServer(t, &fakeService{}, func(c *Config) { c.MayRebalance = func(*access.Caller) bool { return mayRebalance } })
 	f.server.mu.Lock() // the server takes it for each new connection
 	f.server.direct = direct
 	connContext := f.server.http.ConnContext

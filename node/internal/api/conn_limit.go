@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"cloakroom/node/internal/access"
 )
 
 // evictAfter is how long a principal's connection must have been idle before it makes way. A request can cross the
@@ -20,8 +22,8 @@ type admission struct {
 
 // usedBy counts the connection for the caller's principal. A hash can be stored without a lock or an allocation, also if
 // a proxy sends the requests of several principals on one connection.
-func (c *conn) usedBy(caller Caller) {
-	principal := maphash.String(c.server.admission.seed, caller.Name()) // not secret: a principal's name
+func (c *conn) usedBy(caller *access.Caller) {
+	principal := maphash.String(c.server.admission.seed, caller.Principal) // not secret: a principal's name
 	if c.principal.Load() != principal {
 		c.principal.Store(principal)
 	}

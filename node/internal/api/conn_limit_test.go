@@ -6,18 +6,20 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"cloakroom/node/internal/access"
 )
 
 // tokenAsName takes each token for the name of a principal.
-type tokenAsName struct{ Service }
+type tokenAsName struct{ Callers }
 
-func (tokenAsName) Authenticate(token []byte, _ string) (Caller, error) {
-	return fakeCaller(token), nil
+func (tokenAsName) Authenticate(token []byte, _ string) (*access.Caller, error) {
+	return fakeCaller(string(token)), nil
 }
 
 func withConnections(limit int) func(*Config) {
 	return func(cfg *Config) {
-		cfg.Service = tokenAsName{cfg.Service}
+		cfg.Callers = tokenAsName{cfg.Callers}
 		cfg.Limits.Connections = limit
 	}
 }
@@ -133,9 +135,10 @@ func TestOpenFilesLimitTheConnections(t *testing.T) {
 
 func TestCountingAConnectionAllocatesNothing(t *testing.T) {
 	c := &conn{server: startServer(t, new(fakeService)).server}
+	shop, job := fakeCaller("shop"), fakeCaller("job")
 	allocations := testing.AllocsPerRun(100, func() {
-		c.usedBy(fakeCaller("shop"))
-		c.usedBy(fakeCaller("job"))
+		c.usedBy(shop)
+		c.usedBy(job)
 	})
 	if allocations != 0 {
 		t.Errorf("got %v allocations, want 0", allocations)

@@ -18,13 +18,6 @@ const (
 	maxAuditTime = time.Millisecond
 )
 
-// Core is a request's turn for the processor. Call its methods around each write of the audit log, so that a slow
-// disk ends the turn.
-type Core interface {
-	BeginAudit()
-	EndAudit()
-}
-
 // coreTurn is a request's use of [cores]. Any goroutine may call leave.
 type coreTurn struct {
 	cores *cores
@@ -71,14 +64,14 @@ func (t *coreTurn) leave() {
 	}
 }
 
-// BeginAudit implements [Core].
+// BeginAudit implements [gate.Core].
 func (t *coreTurn) BeginAudit() {
 	if t.held.Load() {
 		t.audit = time.AfterFunc(maxAuditTime, t.leave) // EndAudit stops the timer
 	}
 }
 
-// EndAudit implements [Core].
+// EndAudit implements [gate.Core].
 func (t *coreTurn) EndAudit() {
 	if t.audit != nil {
 		t.audit.Stop()

@@ -25,9 +25,7 @@ type decoder struct {
 	ttls   []FieldTTL
 	seen   []uint16 // hash table with which distinct finds repeated ids
 
-	partial     partial
-	ifAbsent    bool // the member "if_absent" of a batch
-	keepOmitted bool // its member "keep_omitted"
+	partial partial
 }
 
 // resolve decodes {"ids":[…],"fields":[…],"form"?,"purpose"?,"partial"?,"partial_budget"?} into q,
@@ -424,20 +422,18 @@ func (d *decoder) patch(body []byte, out *Deposit) error {
 	return err
 }
 
-// batch decodes {"subjects":[…],"if_absent"?,"keep_omitted"?}. The optional members go to d.
-func (d *decoder) batch(body []byte) ([]Deposit, error) {
+// batch decodes {"subjects":[…],"if_absent"?,"keep_omitted"?}.
+func (d *decoder) batch(body []byte) (Batch, error) {
 	d.Reset(body)
 	d.fields, d.ttls = d.fields[:0], d.ttls[:0]
-	d.ifAbsent = false
-	d.keepOmitted = false
-	var items []Deposit
+	var out Batch
 	err := d.Object("an object", func(name []byte) (err error) {
 		if string(name) == "if_absent" {
-			d.ifAbsent, err = d.boolean()
+			out.IfAbsent, err = d.boolean()
 			return err
 		}
 		if string(name) == "keep_omitted" {
-			d.keepOmitted, err = d.boolean()
+			out.KeepOmitted, err = d.boolean()
 			return err
 		}
 		if string(name) != "subjects" {
@@ -456,19 +452,19 @@ func (d *decoder) batch(body []byte) ([]Deposit, error) {
 				// Size the lists from the first item, because every array that a list outgrows inside
 				// securemem.Do has to be tracked and wiped.
 				n := min(len(from)/len(d.Since(from))*9/8, cloakroom.MaxBatchSubjects)
-				items, d.fields = make([]Deposit, 0, n), slices.Grow(d.fields, (n-1)*len(item.Fields))
+				out.Items, d.fields = make([]Deposit, 0, n), slices.Grow(d.fields, (n-1)*len(item.Fields))
 			}
-			items = appendWiping(items, item)
+			out.Items = appendWiping(out.Items, item)
 			return nil
 		})
 	})
 	if err == nil {
 		err = d.End()
 	}
-	if err == nil && len(items) == 0 {
+	if err == nil && len(out.Items) == 0 {
 		err = problem.Malformed("subjects is required and holds at least one")
 	}
-	return items, err
+	return out, err
 }
 
 // inItem puts the item's position in front of a refusal's detail.

@@ -80,13 +80,15 @@ func (s *scriptedServer) exchange(pieces ...string) string {
 	service := s.srv.service
 	s.observed, s.srv.conns = nil, nil
 	service.calls, service.refused, service.req, service.query = 0, nil, Request{}, Query{}
+	service.write = WriteRequest{}
 	c := &scriptedConn{pieces: slices.Clone(pieces), closed: make(chan struct{})}
 	s.scripts <- c
 	<-c.closed
 	service.req.ID, service.req.Client = RequestID{}, nil
 	service.req.Admission = nil
 	service.req.Core = nil
-	return fmt.Sprintln(varying.ReplaceAllString(c.output.String(), "*"), s.observed, service.calls, service.refused, service.req, service.query)
+	return fmt.Sprintln(varying.ReplaceAllString(c.output.String(), "*"), s.observed, service.calls, service.refused,
+		service.req, service.write, service.query)
 }
 
 func (both serverPair) compare(t *testing.T, pieces ...string) {

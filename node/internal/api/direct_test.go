@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/node/internal/access"
 	"cloakroom/securemem"
 )
 
@@ -141,21 +142,21 @@ func TestCloseReportsAReadThatItCutOff(t *testing.T) {
 
 // oneTimeTokenService accepts a token once.
 type oneTimeTokenService struct {
-	Service
+	Callers
 	used atomic.Bool
 }
 
-func (r *oneTimeTokenService) Authenticate(token []byte, _ string) (Caller, error) {
+func (r *oneTimeTokenService) Authenticate(token []byte, _ string) (*access.Caller, error) {
 	if r.used.Swap(true) {
 		return nil, cloakroom.ErrUnauthenticated
 	}
-	return r.Service.Authenticate(token, "")
+	return r.Callers.Authenticate(token, "")
 }
 
 func TestATokenIsCheckedAgainAfterAWait(t *testing.T) {
-	service := &oneTimeTokenService{Service: new(fakeService)}
-	f := startServer(t, nil, func(c *Config) {
-		c.Service, c.Limits = service, Limits{Stall: waitTimeout, Body: waitTimeout, Request: waitTimeout}
+	service := &oneTimeTokenService{Callers: new(fakeService)}
+	f := startServer(t, new(fakeService), func(c *Config) {
+		c.Callers, c.Limits = service, Limits{Stall: waitTimeout, Body: waitTimeout, Request: waitTimeout}
 	})
 	c, text := f.dial(), request("POST", "/v1/resolve", okIDs)
 	io.WriteString(c, strings.TrimSuffix(text, okIDs))

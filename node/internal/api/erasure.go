@@ -1,79 +1,59 @@
 package api
 
 import (
-	"cmp"
 	"context"
+	"net/http"
 	"strconv"
 	"strings"
-	"time"
 
 	"cloakroom"
 	"cloakroom/internal/problem"
 )
 
-// The calls under /v1/subjects/{id}/erasure, and /v1/erasures.
-var (
-	erasureResource = resource{
-		get:  &call{name: "erasure-status", people: neither, serve: handleErasure(Rights.ErasureStatus)},
-		post: &call{name: "schedule-erase", people: writes, serve: handleScheduleErasure, write: true, query: true},
-	}
-	cancelErasureResource   = resource{post: &call{name: "cancel-erase", people: writes, serve: handleCancelErasure, write: true}}
-	pendingErasuresResource = reader(&call{name: "pending-erasures", people: neither, serve: handlePendingErasures, query: true})
-)
-
-// AwaitsErasure refuses a login whose person awaits erasure. It is a [cloakroom.ErrErased].
-type AwaitsErasure struct {
-	EraseAt time.Time
-	ID      cloakroom.Pseudonym // in the login's domain; zero if the person has none there
+// Eraser erases people at once. Its receipts are JSON.
+type Eraser interface {
+	// Erase removes the subject permanently. With blockSources, it also blocks the subject's sources.
+	Erase(ctx context.Context, req *WriteRequest, id cloakroom.Pseudonym, blockSources bool) (receipt []byte, err error)
+	// FilesReceipt returns the statement that no file holds an erased subject any more, or else
+	// how many nodes have yet to report that.
+	FilesReceipt(ctx context.Context, req *Request, id cloakroom.Pseudonym) (receipt []byte, missing int, err error)
 }
 
-func (e *AwaitsErasure) Error() string { return e.Unwrap().Error() }
-
-func (e *AwaitsErasure) Unwrap() error {
-	return cloakroom.Because(cloakroom.ErrErased,
-		"the person awaits erasure, and keeps the login until then: cancel the erasure if they want to stay")
-}
-
-// appendMembers appends the members that the refusal adds to its problem.
-func (e *AwaitsErasure) appendMembers(dst []byte) []byte {
-	dst = append(dst, `,"erase_at":"`...)
-	dst = e.EraseAt.UTC().AppendFormat(dst, time.RFC3339)
-	if e.ID != (cloakroom.Pseudonym{}) {
-		dst = append(dst, `","id":"`...)
-		dst = e.ID.AppendText(dst)
-	}
-	return append(dst, '"')
-}
-
-func handleErasure(method func(Rights, context.Context, *Request, cloakroom.Pseudonym) ([]byte, error)) func(*exchange) error {
-	return func(x *exchange) error {
-		return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) { return method(x.server.service, x.ctx, &x.req, id) })
-	}
-}
-
-func handleScheduleErasure(x *exchange) error {
-	if err := x.boolOfQuery("block_source", &x.req.BlockSource); err != nil {
-		return err
-	}
-	return handleErasure(Rights.ScheduleErasure)(x)
-}
-
-func handleCancelErasure(x *exchange) error {
-	if x.req.HasIfMatch {
-		return errFlagVersion
-	}
-	return handleErasure(Rights.CancelErasure)(x)
-}
-
-func handlePendingErasures(x *exchange) error {
-	text, named := strings.CutPrefix(cmp.Or(x.r.URL.RawQuery, "from=0"), "from=")
-	from, err := strconv.ParseUint(text, 10, 16)
-	if !named || err != nil || from == cloakroom.Slots || from >= 2*cloakroom.Slots {
-		return problem.Malformed("the only parameter is from, with the member next of the previous page")
-	}
-	document, err := x.server.service.PendingErasures(x.ctx, &x.req, int(from))
+// handleErase serves DELETE /v1/subjects/{id}.
+func handleErase(x *exchange) error {
+	blockSources, err := x.boolOfQuery("block_source")
 	if err != nil {
 		return err
 	}
-	return x.sendJSON(document)
+	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) {
+		return x.server.routes.Eraser.Erase(x.ctx, &x.write, id, blockSources)
+	})
+}
+
+// handleReceipt serves GET /v1/subjects/{id}/receipt.
+func handleReceipt(x *exchange) error {
+	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
+	if err != nil {
+		return err
+	}
+	receipt, missing, err := x.server.routes.Eraser.FilesReceipt(x.ctx, &x.req, id)
+	if err != nil {
+		return err
+	}
+	if missing > 0 {
+		body := append(x.begin(), `{"nodes_missing":`+strconv.Itoa(missing)+`}`...)
+		return x.sendPlain(http.StatusAccepted, typeJSON, body)
+	}
+	return x.sendJSON(receipt)
+}
+
+// boolOfQuery parses a query that may have one boolean. It ignores case, because Python writes True and False.
+func (x *exchange) boolOfQuery(name string) (bool, error) {
+	switch strings.ToLower(x.r.URL.RawQuery) {
+	case "", name + "=false":
+		return false, nil
+	case name + "=true":
+		return true, nil
+	}
+	return false, problem.Malformed("the query string must be " + name + "=true or " + name + "=false")
 }

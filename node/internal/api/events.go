@@ -16,6 +16,10 @@ import (
 	"cloakroom/securemem"
 )
 
+// EventsFunc opens a stream of the changes after cursor, or from now on if cursor is empty. ctx covers only
+// the opening.
+type EventsFunc func(ctx context.Context, req *Request, cursor []byte) (EventStream, error)
+
 // EventStream is one subscription to changes. It belongs to the goroutine that
 // serves its connection.
 type EventStream interface {
@@ -37,13 +41,13 @@ func handleEvents(x *exchange) error {
 		return err
 	}
 	s := x.server
-	if err := s.streams.enter(x.req.Caller.Name()); err != nil {
+	if err := s.streams.enter(x.req.Caller.Principal); err != nil {
 		return err
 	}
-	defer s.streams.leave(x.req.Caller.Name())
+	defer s.streams.leave(x.req.Caller.Principal)
 	ctx, cancel := context.WithTimeout(s.ending, s.limits.Stream)
 	defer cancel()
-	stream, err := s.service.Events(x.ctx, &x.req, cursor)
+	stream, err := s.routes.Events(x.ctx, &x.req, cursor)
 	if err != nil {
 		return err
 	}

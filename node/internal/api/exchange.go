@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/drawn"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 	"cloakroom/node/internal/bearer"
@@ -30,7 +29,8 @@ type exchange struct {
 	echoOK bool     // the id in echo is absent or well-formed
 
 	req     Request
-	id      string // the id in the request's path
+	write   WriteRequest // points to req
+	id      string       // the id in the request's path
 	query   Query
 	subject Deposit
 	decoder decoder
@@ -78,6 +78,7 @@ type exchange struct {
 
 func newExchange(s *Server) *exchange {
 	x := &exchange{server: s, directHeader: make(http.Header)}
+	x.write.Request = &x.req
 	x.decoder.Spare = x.getSpare
 	x.core.cores = s.turns.cores
 	return x
@@ -169,44 +170,6 @@ func (x *exchange) serve() error {
 	return x.call.serve(x)
 }
 
-// auditRefusal asks the service to audit a refusal that it has not audited yet. It returns why, or the error of
-// the audit log.
-func (x *exchange) auditRefusal(why error) error {
-	if x.call == nil || x.call.public || x.req.Recorded {
-		return why
-	}
-	if err := x.server.service.Refused(x.ctx, &x.req, x.call.name, why); err != nil {
-		return err
-	}
-	return why
-}
-
-// authenticate sets x.req.Caller, with the caller's current rights. After a failure it keeps an earlier caller,
-// so that the audit entry names it.
-func (x *exchange) authenticate() error {
-	if x.call.public {
-		return nil
-	}
-	if x.server.browser != nil { // the connection stays unauthenticated, so it can be evicted
-		grant, err := bearer.Token(x.r.Header)
-		if err != nil {
-			return err
-		}
-		return x.authenticateGrant(grant)
-	}
-	token, err := bearer.TokenOrJWT(x.r.Header)
-	if err != nil {
-		return err
-	}
-	caller, err := x.server.service.Authenticate(token, bearer.Sender(x.r.RemoteAddr, x.conn.principal.Load() != 0))
-	x.conn.authenticated.Store(err == nil)
-	if err == nil {
-		x.req.Caller = caller
-		x.conn.usedBy(caller)
-	}
-	return err
-}
-
 // prepare does the steps that all calls share: it authenticates, checks the headers, and reads or refuses the body.
 func (x *exchange) prepare(call *call) error {
 	if call == &demoCall {
@@ -229,12 +192,7 @@ func (x *exchange) prepare(call *call) error {
 		return err
 	}
 	if call.write {
-		var err error
-		if x.req.IdempotencyKey, err = idempotencyKey(h); err != nil {
-			return err
-		}
-		x.req.Drawn, _, _ = single(h, drawn.Header) // a faulty one counts as absent
-		if err := x.readConditions(); err != nil {
+		if err := x.readWriteHeaders(); err != nil {
 			return err
 		}
 	}
@@ -325,7 +283,8 @@ func (x *exchange) reset() {
 	}
 	x.conn, x.w, x.r, x.ctx = nil, nil, nil, nil
 	x.call, x.answer, x.echo = nil, 0, nil
-	x.req = Request{ReplyIndex: x.req.ReplyIndex[:0]}
+	x.req = Request{}
+	x.write = WriteRequest{Request: &x.req, ReplyIndex: x.write.ReplyIndex[:0]}
 	x.query, x.subject = Query{}, Deposit{}
 	x.holder = Holder{}
 	x.reserved = 0

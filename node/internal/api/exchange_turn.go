@@ -163,7 +163,7 @@ func (x *exchange) setTurn(t *turn) {
 	x.account.Large = t != nil
 }
 
-func (x *exchange) principal() *principal { return x.server.turns.principal(x.req.Caller.Name()) }
+func (x *exchange) principal() *principal { return x.server.turns.principal(x.req.Caller.Principal) }
 
 // places returns how many more requests the server would take.
 func (x *exchange) places() int {

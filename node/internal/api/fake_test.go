@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/node/internal/access"
 	"cloakroom/securemem"
 )
 
@@ -40,6 +41,7 @@ type fakeService struct {
 	mu      sync.Mutex
 	calls   int
 	req     Request
+	write   WriteRequest // without its Request
 	query   Query
 	deposit Deposit
 	source  Source
@@ -67,13 +69,21 @@ type fakeService struct {
 	closed atomic.Int64                                  // streams
 }
 
-type fakeCaller string
+// routes leaves out Holders. Package node tests the calls that carry a browser grant.
+func (f *fakeService) routes() *Routes {
+	return &Routes{
+		Reader: f, Search: f.Search, Arrange: f.Arrange, Events: f.Events,
+		Writer: f, Claim: f.Claim, Check: f.Check, Sources: f, TieBatch: f.TieBatch,
+		Eraser: f, Scheduler: f, Rights: f, BlockSource: f.BlockSource, Duplicates: f.Duplicates,
+		MintGrant: f.MintGrant, Schemas: f, LookUpToken: f.LookUpToken, BackupState: f.BackupState,
+	}
+}
 
-func (c fakeCaller) Name() string { return string(c) }
+func fakeCaller(name string) *access.Caller { return &access.Caller{Principal: name} }
 
-var theCaller Caller = fakeCaller("tester")
+var theCaller = fakeCaller("tester")
 
-func (f *fakeService) Authenticate(token []byte, _ string) (Caller, error) {
+func (f *fakeService) Authenticate(token []byte, _ string) (*access.Caller, error) {
 	if string(token) != testToken {
 		return nil, cloakroom.ErrUnauthenticated
 	}
@@ -81,6 +91,10 @@ func (f *fakeService) Authenticate(token []byte, _ string) (Caller, error) {
 		return fakeCaller(f.name), nil
 	}
 	return theCaller, nil
+}
+
+func (*fakeService) OpenGrant(_, _ []byte) (Holder, error) {
+	return Holder{}, cloakroom.ErrUnauthenticated
 }
 
 // Refused counts the requests that the server refuses.
@@ -93,14 +107,13 @@ func (f *fakeService) Refused(_ context.Context, req *Request, call string, why 
 
 // called records a call. It copies the request, which is valid only during the call.
 func (f *fakeService) called(req *Request) error {
-	req.Recorded, req.Withheld = true, f.withheld
+	req.recorded = true
 	f.mu.Lock()
 	f.calls++
 	f.req = *req
 	f.req.Body = bytes.Clone(req.Body)
 	f.req.Index = bytes.Clone(req.Index)
 	f.req.Purpose = bytes.Clone(req.Purpose)
-	f.req.IdempotencyKey = bytes.Clone(req.IdempotencyKey)
 	f.mu.Unlock()
 	if f.panicNow {
 		panic("with " + marker)
@@ -110,6 +123,16 @@ func (f *fakeService) called(req *Request) error {
 		<-f.blocked
 	}
 	return f.err
+}
+
+// calledToWrite is like called for a write.
+func (f *fakeService) calledToWrite(req *WriteRequest) error {
+	f.mu.Lock()
+	f.write = *req
+	f.write.Request = nil
+	f.write.IdempotencyKey = bytes.Clone(req.IdempotencyKey)
+	f.mu.Unlock()
+	return f.called(req.Request)
 }
 
 func timeLeft(ctx context.Context) time.Duration {
@@ -135,7 +158,7 @@ func (f *fakeService) Events(_ context.Context, req *Request, cursor []byte) (Ev
 	f.cursor = string(cursor)
 	f.mu.Unlock()
 	says := f.says
-	if req.Caller.Name() == "another" {
+	if req.Caller.Principal == "another" {
 		says = f.others
 	}
 	return &fakeStream{service: f, says: says}, f.called(req)
@@ -167,14 +190,15 @@ func (s *fakeStream) Next(ctx context.Context, reply *EventReply) error {
 
 func (s *fakeStream) Close() { s.service.closed.Add(1) }
 
-func (f *fakeService) Deposit(ctx context.Context, req *Request, d *Deposit) (Deposited, error) {
+func (f *fakeService) Deposit(ctx context.Context, req *WriteRequest, d *Deposit) (Deposited, error) {
 	f.left = timeLeft(ctx)
 	f.deposit = cloneDeposit(d)
 	req.ReplyIndex = append(req.ReplyIndex[:0], "opaque-index"...)
-	return Deposited{ID: mustID(testID), Version: testVersion, Created: true}, f.called(req)
+	return Deposited{ID: mustID(testID), Version: testVersion, Created: true}, f.calledToWrite(req)
 }
 
-func (f *fakeService) DepositBatch(_ context.Context, req *Request, items []Deposit, results []Deposited) error {
+func (f *fakeService) DepositBatch(_ context.Context, req *WriteRequest, batch Batch, results []Deposited) error {
+	items := batch.Items
 	f.items = nil
 	for i := range items {
 		f.items = append(f.items, cloneDeposit(&items[i]))
@@ -183,23 +207,23 @@ func (f *fakeService) DepositBatch(_ context.Context, req *Request, items []Depo
 			results[i].Err = cloakroom.ErrMemoryFull
 		}
 	}
-	return f.called(req)
+	return f.calledToWrite(req)
 }
 
-func (f *fakeService) Put(_ context.Context, req *Request, id cloakroom.Pseudonym, d *Deposit) (Deposited, error) {
+func (f *fakeService) Put(_ context.Context, req *WriteRequest, id cloakroom.Pseudonym, d *Deposit) (Deposited, error) {
 	f.deposit = cloneDeposit(d)
-	return Deposited{ID: id, Version: testVersion, Created: f.created}, f.called(req)
+	return Deposited{ID: id, Version: testVersion, Created: f.created}, f.calledToWrite(req)
 }
 
-func (f *fakeService) Upsert(_ context.Context, req *Request, source *Source, d *Deposit) (Deposited, error) {
+func (f *fakeService) Upsert(_ context.Context, req *WriteRequest, source *Source, d *Deposit) (Deposited, error) {
 	f.deposit = cloneDeposit(d)
 	f.source = Source{Issuer: bytes.Clone(source.Issuer), Subject: bytes.Clone(source.Subject)}
-	return Deposited{ID: mustID(testID), Version: testVersion, Created: f.created}, f.called(req)
+	return Deposited{ID: mustID(testID), Version: testVersion, Created: f.created}, f.calledToWrite(req)
 }
 
-func (f *fakeService) Patch(_ context.Context, req *Request, id cloakroom.Pseudonym, d *Deposit) (Deposited, error) {
+func (f *fakeService) Patch(_ context.Context, req *WriteRequest, id cloakroom.Pseudonym, d *Deposit) (Deposited, error) {
 	f.deposit = cloneDeposit(d)
-	return Deposited{ID: id, Version: testVersion}, f.called(req)
+	return Deposited{ID: id, Version: testVersion}, f.calledToWrite(req)
 }
 
 func (f *fakeService) Get(_ context.Context, req *Request, id cloakroom.Pseudonym, q *Query, reply *SubjectReply) error {
@@ -209,10 +233,11 @@ func (f *fakeService) Get(_ context.Context, req *Request, id cloakroom.Pseudony
 			return err
 		}
 	}
+	reply.Withheld = f.withheld
 	reply.Begin(id, testVersion)
 	for name, value := range f.values {
 		v := append(reply.Scratch(len(value)), value...)
-		if err := reply.Value(AppendName(f.quoted[:0], []byte(name)), v, false); err != nil {
+		if err := reply.Value(appendName(f.quoted[:0], []byte(name)), v, false); err != nil {
 			return err
 		}
 	}
@@ -245,6 +270,7 @@ func (f *fakeService) Resolve(ctx context.Context, req *Request, q *Query, reply
 	if err := f.called(req); err != nil {
 		return err
 	}
+	reply.Withheld = f.withheld
 	for _, id := range q.IDs {
 		switch {
 		case f.missing:
@@ -259,7 +285,7 @@ func (f *fakeService) Resolve(ctx context.Context, req *Request, q *Query, reply
 					continue
 				}
 				v := append(reply.Scratch(len(value)), value...)
-				if err := reply.Value(AppendName(nil, name), v, false); err != nil {
+				if err := reply.Value(appendName(nil, name), v, false); err != nil {
 					return err
 				}
 			}
@@ -269,8 +295,8 @@ func (f *fakeService) Resolve(ctx context.Context, req *Request, q *Query, reply
 	return nil
 }
 
-func (f *fakeService) Erase(_ context.Context, req *Request, _ cloakroom.Pseudonym) ([]byte, error) {
-	return f.receipt, f.called(req)
+func (f *fakeService) Erase(_ context.Context, req *WriteRequest, _ cloakroom.Pseudonym, _ bool) ([]byte, error) {
+	return f.receipt, f.calledToWrite(req)
 }
 
 func (f *fakeService) FilesReceipt(_ context.Context, req *Request, _ cloakroom.Pseudonym) ([]byte, int, error) {
@@ -374,7 +400,7 @@ func startServer(t testing.TB, service *fakeService, change ...func(*Config)) *t
 		t.Fatal(err)
 	}
 	f := &testServer{t: t, service: service, addr: l.Addr().String(), log: new(bytes.Buffer)}
-	cfg := Config{Service: service, Grants: fakeGrants{}, Pool: testPool(t), Listener: l,
+	cfg := Config{Callers: service, Monitor: service, Routes: service.routes(), Pool: testPool(t), Listener: l,
 		ExchangeCode: func(context.Context, RequestID, []byte, string) (string, error) { return "renderer", nil },
 		Logger:       slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
 	for _, c := range change {
@@ -546,10 +572,7 @@ func startTLS(t testing.TB, service *fakeService, change ...func(*Config)) *test
 	return f
 }
 
-// fakeGrants only mints. Package node tests the calls that carry a grant.
-type fakeGrants struct{ Grants }
-
-func (fakeGrants) MintGrant(context.Context, *Request, *GrantRequest) (Granted, error) {
+func (*fakeService) MintGrant(context.Context, *Request, *GrantRequest) (Granted, error) {
 	id, err := cloakroom.ParsePseudonym([]byte(testID))
 	return Granted{Grant: []byte("grant"), Expires: time.Unix(1_800_000_000, 0), ID: id}, err
 }
@@ -566,4 +589,9 @@ func resolveBody(ids []cloakroom.Pseudonym, fields string) string {
 	}
 	b.WriteString(`],"fields":[` + fields + `]}`)
 	return b.String()
+}
+
+// appendName appends name as a quoted member name with its colon, which is the form that Value takes.
+func appendName(dst, name []byte) []byte {
+	return append(appendQuoted(dst, name), ':')
 }

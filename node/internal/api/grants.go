@@ -9,28 +9,14 @@ import (
 	"cloakroom/internal/dates"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
+	"cloakroom/node/internal/access"
 )
 
-// The lifetime of a browser grant.
-const (
-	defaultGrantTTL = 2 * time.Minute
-	MaxGrantTTL     = 10 * time.Minute
-)
+// defaultGrantTTL is the lifetime of a browser grant whose request names none.
+const defaultGrantTTL = 2 * time.Minute
 
-// Grants mints browser grants, and serves the calls that carry one. The rules of [Service] apply.
-type Grants interface {
-	MintGrant(ctx context.Context, req *Request, g *GrantRequest) (Granted, error)
-	// OpenGrant is like [Service.Authenticate] for a grant that comes from a page of that origin.
-	// It fills in the holder as far as it gets, also with an error.
-	OpenGrant(grant, origin []byte) (Holder, error)
-	// AdmitGrant counts one request against the limit of a caller that OpenGrant returned.
-	AdmitGrant(caller Caller) error
-	// CloseGrant wipes a caller that OpenGrant returned.
-	CloseGrant(caller Caller)
-	ResolveGranted(ctx context.Context, req *Request, q *Query, reply *ResolveReply) error
-	// WriteGranted stores a form. With put, the grant must be for a new person.
-	WriteGranted(ctx context.Context, req *Request, id cloakroom.Pseudonym, d *Deposit, put bool) (Deposited, error)
-}
+// MintGrantFunc mints a browser grant.
+type MintGrantFunc func(ctx context.Context, req *Request, g *GrantRequest) (Granted, error)
 
 // GrantRequest asks for a browser grant. Without IDs, a write is for a new person.
 type GrantRequest struct {
@@ -48,14 +34,6 @@ type Granted struct {
 	ID      cloakroom.Pseudonym // the subject of a grant to write
 }
 
-// Holder is the browser that has sent a grant.
-type Holder struct {
-	Caller    Caller // nil: the grant is not valid
-	ForOrigin bool   // this cluster made the grant for the page's origin, so the page may see the answer
-	MaxBody   int
-	Creates   bool // the grant is for a new person
-}
-
 var grantsResource = resource{post: &call{name: "grant-browser", people: neither, serve: handleMintGrant, body: MaxResolveBytes}}
 
 // handleMintGrant serves POST /v1/browser-grants.
@@ -67,7 +45,7 @@ func handleMintGrant(x *exchange) error {
 	if err := x.setPurpose(purpose); err != nil {
 		return err
 	}
-	granted, err := x.server.grants.MintGrant(x.ctx, &x.req, &g)
+	granted, err := x.server.routes.MintGrant(x.ctx, &x.req, &g)
 	if err != nil {
 		return err
 	}
@@ -132,7 +110,7 @@ func (d *decoder) grantTTL() (time.Duration, error) {
 		return 0, err
 	}
 	ttl, err := dates.ParseDuration(string(text))
-	if err != nil || ttl < time.Second || ttl > MaxGrantTTL {
+	if err != nil || ttl < time.Second || ttl > access.MaxGrantTTL {
 		return 0, problem.Malformed("ttl is a duration from 1s to 10m")
 	}
 	return ttl, nil

@@ -112,7 +112,7 @@ func goodCalls() []goodCall {
 func TestEveryCallSaysHowItIsCounted(t *testing.T) {
 	for path, item := range loadAPI(t).Paths.Map() {
 		for method := range item.Operations() {
-			x := exchange{server: &Server{grants: struct{ Grants }{}}}
+			x := exchange{server: &Server{}}
 			c := x.findResource(strings.Replace(path, "{id}", testID, 1)).method(method)
 			if !c.public && c.people == 0 {
 				t.Errorf("%s %s: set people to reads, writes or neither", method, path)

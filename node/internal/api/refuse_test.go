@@ -329,7 +329,7 @@ func TestAnUnknownOutcomeGets504WhateverItsCause(t *testing.T) {
 	}
 }
 
-// The sentinels that a [Service] returns must have a row for the data port.
+// The sentinels that a service returns must have a row for the data port.
 func TestEverySentinelHasAProblem(t *testing.T) {
 	for _, err := range []error{
 		cloakroom.ErrMalformed, cloakroom.ErrMalformedID, cloakroom.ErrUnauthenticated, cloakroom.ErrDenied,

@@ -23,7 +23,7 @@ func (r *SubjectReply) Renew(name string) {
 
 // setRenew sets the header Cloakroom-Renew, unless Cloakroom-Withheld or the CORS headers need its space in the headroom.
 func (x *exchange) setRenew(r *SubjectReply) {
-	if r.renew == nil || x.req.Withheld != 0 || x.server.browser != nil {
+	if r.renew == nil || r.Withheld != 0 || x.server.browser != nil {
 		return
 	}
 	x.renew[0] = "-"

@@ -135,7 +135,7 @@ func (r *reply) Scratch(n int) []byte {
 }
 
 // Value writes one field of the subject begun last. quotedName is the quoted
-// name with its colon, as [AppendName] makes it; value is valid UTF-8, or raw
+// name with its colon, such as `"email":`; value is valid UTF-8, or raw
 // JSON when rawJSON is set. It returns [cloakroom.ErrTooLarge] or
 // [cloakroom.ErrOverloaded] when the reply cannot grow.
 func (r *reply) Value(quotedName, value []byte, rawJSON bool) error {
@@ -166,11 +166,6 @@ func (r *reply) Value(quotedName, value []byte, rawJSON bool) error {
 	return nil
 }
 
-// AppendName appends name as a quoted member name with its colon, which is the form that Value takes.
-func AppendName(dst, name []byte) []byte {
-	return append(appendQuoted(dst, name), ':')
-}
-
 // SubjectReply is the answer to GET /v1/subjects/{id}:
 // Begin, Value for each field, End.
 type SubjectReply struct {
@@ -180,13 +175,17 @@ type SubjectReply struct {
 
 	// Lapsed says that a value has expired since the subject got this version. Set it after Begin.
 	Lapsed bool
+	// Withheld has bit i set if the grant or the purpose withholds the i-th requested field.
+	Withheld uint64
+	// Narrowed says that values are masked, or that a field is withheld, named or not.
+	Narrowed bool
 
 	renew     []byte // the names for the header Cloakroom-Renew, each with a comma after it; nil for no header
 	renewText [maxWithheld + len(",*,")]byte
 }
 
 // NewSubjectReply takes guarded memory for one answer. The server makes its
-// replies itself; this is for tests of a Service.
+// replies itself; this is for tests of a service.
 func NewSubjectReply(ctx context.Context, pool *securemem.Pool) (*SubjectReply, error) {
 	r := new(SubjectReply)
 	return r, r.begin(ctx, pool, 2<<10, false)
@@ -222,12 +221,19 @@ func (r *SubjectReply) End() {
 func (r *SubjectReply) Content() ([]byte, error) { return r.buf[headroom:], r.err }
 
 // Release wipes the answer.
-func (r *SubjectReply) Release() { r.release() }
+func (r *SubjectReply) Release() {
+	r.release()
+	r.Withheld = 0
+	r.Narrowed = false
+}
 
 // ResolveReply is the reply to POST /v1/resolve. For each id of the query, in their order, call either Missing, or
 // Unavailable, or Begin, then Value for each field, then End.
 type ResolveReply struct {
 	reply
+	// Withheld is like [SubjectReply.Withheld].
+	Withheld uint64
+
 	partial     partial
 	subjects    int
 	begun       int // where the last subject starts in buf
@@ -241,7 +247,7 @@ type ResolveReply struct {
 }
 
 // NewResolveReply prepares one answer to q. The server makes its replies itself;
-// this is for tests of a Service.
+// this is for tests of a service.
 func NewResolveReply(ctx context.Context, pool *securemem.Pool, q *Query) (*ResolveReply, error) {
 	r := new(ResolveReply)
 	r.prepare(ctx, pool, q)
@@ -319,6 +325,7 @@ func (r *ResolveReply) Content() ([]byte, error) {
 // Release wipes the answer. The lists keep their memory for the next one.
 func (r *ResolveReply) Release() {
 	r.release()
+	r.Withheld = 0
 	r.partial = partial{}
 	r.order.reset()
 	r.listsBudget, r.overBudget, r.budgetWait = false, nil, 0

@@ -26,7 +26,7 @@ func TestDepositHeadersAndFieldsReachTheServiceIntact(t *testing.T) {
 	r := service.req
 	if r.Caller != theCaller || r.ID == (RequestID{}) || !r.HasTrace || r.Trace[0] != 0x0a || r.Trace[15] != 0x9c ||
 		string(r.Purpose) != "support" || r.Level != cloakroom.Linearizable || string(r.Index) != "opaque" ||
-		string(r.IdempotencyKey) != "key-1" || r.HasIfMatch {
+		string(service.write.IdempotencyKey) != "key-1" || service.write.HasIfMatch {
 		t.Errorf("request %+v", r)
 	}
 	if string(r.Body) != body {
@@ -54,13 +54,13 @@ func TestRequestKeepsNothingOfThePreviousOne(t *testing.T) {
 	for range 20 {
 		f.do("PUT", sub, `{"fields":{"a":"x","b":"y"},"domain":"hr","ttl":{"a":"1h"}}`, "Idempotency-Key: k", `If-Match: "fe01020304050607"`,
 			"Cloakroom-Purpose: p", "Cloakroom-Consistency: linearizable", "Cloakroom-Index: i", "traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
-		if !service.req.HasIfMatch || service.req.IfMatch != testVersion {
-			t.Fatalf("If-Match: %+v", service.req)
+		if !service.write.HasIfMatch || service.write.IfMatch != testVersion {
+			t.Fatalf("If-Match: %+v", service.write)
 		}
 		first := service.req.ID
 		f.do("PUT", sub, `{"fields":{}}`)
 		r, d := service.req, service.deposit
-		if r.HasIfMatch || r.HasTrace || r.Level != cloakroom.Lease || len(r.IdempotencyKey) > 0 || len(r.Purpose) > 0 || len(r.Index) > 0 || r.ID == first {
+		if service.write.HasIfMatch || r.HasTrace || r.Level != cloakroom.Lease || len(service.write.IdempotencyKey) > 0 || len(r.Purpose) > 0 || len(r.Index) > 0 || r.ID == first {
 			t.Fatalf("request %+v", r)
 		}
 		if d.HasTTL || len(d.Domain) > 0 || len(d.Fields) > 0 || len(d.TTLs) > 0 {
@@ -109,7 +109,7 @@ func TestAReplyKeepsItsContentWhenItOutgrowsItsBuffer(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `{"subjects":{`
-	name := AppendName(nil, []byte("name"))
+	name := appendName(nil, []byte("name"))
 	for i, id := range q.IDs {
 		value := strings.Repeat("v\"\n", 100*i%4000)
 		r.Begin(id)

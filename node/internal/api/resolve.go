@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"net/http"
 	"strconv"
 	"strings"
@@ -8,6 +9,27 @@ import (
 	"cloakroom"
 	"cloakroom/internal/problem"
 )
+
+// Reader reads the values of people.
+type Reader interface {
+	// Resolve writes the subjects of q.IDs (which are distinct) into reply.
+	// When none could be answered it returns [cloakroom.ErrUnavailable].
+	Resolve(ctx context.Context, req *Request, q *Query, reply *ResolveReply) error
+	// Get writes one subject into reply. An empty Query.Fields asks for every
+	// field the caller may have.
+	Get(ctx context.Context, req *Request, id cloakroom.Pseudonym, q *Query, reply *SubjectReply) error
+}
+
+// Query says which fields of which subjects are asked for.
+type Query struct {
+	IDs    []cloakroom.Pseudonym // distinct, in order of first appearance; may be empty
+	Asked  int                   // entries in the request, duplicates and invalid ones included
+	Fields [][]byte              // distinct names, as the caller wrote them
+	Form   []byte                // empty: the form of the grant
+
+	// PartialBudget asks for the people who fit the budget, if not all do.
+	PartialBudget bool
+}
 
 // handleResolve serves POST /v1/resolve.
 func handleResolve(x *exchange) error {
@@ -27,9 +49,9 @@ func handleResolve(x *exchange) error {
 	}
 	var err error
 	if x.server.browser != nil {
-		err = x.server.grants.ResolveGranted(x.ctx, &x.req, &x.query, reply)
+		err = x.server.routes.Holders.ResolveGranted(x.ctx, &x.req, &x.query, reply)
 	} else {
-		err = x.server.service.Resolve(x.ctx, &x.req, &x.query, reply)
+		err = x.server.routes.Reader.Resolve(x.ctx, &x.req, &x.query, reply)
 	}
 	if err != nil {
 		return err
@@ -43,7 +65,7 @@ func handleResolve(x *exchange) error {
 		}
 	}
 	x.setResolveRetryAfter(reply)
-	x.setWithheld(x.query.Fields)
+	x.setWithheld(reply.Withheld, x.query.Fields)
 	return x.send(http.StatusOK, typeJSON, reply.buf)
 }
 
@@ -83,14 +105,14 @@ func handleGet(x *exchange) error {
 	if err := reply.begin(x.ctx, x.server.pool, 2<<10, false); err != nil {
 		return err
 	}
-	if err := x.server.service.Get(x.ctx, &x.req, id, &x.query, reply); err != nil {
+	if err := x.server.routes.Reader.Get(x.ctx, &x.req, id, &x.query, reply); err != nil {
 		return err
 	}
 	if reply.err != nil {
 		return reply.err
 	}
 	x.setTag(reply.version, nil)
-	x.setWithheld(x.query.Fields)
+	x.setWithheld(reply.Withheld, x.query.Fields)
 	if x.unchanged(reply) {
 		return x.send(http.StatusNotModified, nil, x.begin())
 	}

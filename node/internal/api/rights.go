@@ -3,14 +3,13 @@ package api
 import (
 	"context"
 	"net/http"
-	"strings"
 
 	"cloakroom"
 	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
-// Rights is the part of a [Service] that serves requests about a person's rights. Documents are JSON.
+// Rights serves requests about a person's rights. Documents are JSON.
 type Rights interface {
 	// Flags returns a person's restrictions, objections and hold.
 	Flags(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error)
@@ -19,23 +18,7 @@ type Rights interface {
 	// Report writes what the cluster holds about a person into reply.
 	Report(ctx context.Context, req *Request, id cloakroom.Pseudonym, reply *SubjectReply) error
 	// EraseFields erases fields of a person and returns the receipt.
-	EraseFields(ctx context.Context, req *Request, id cloakroom.Pseudonym, names [][]byte) ([]byte, error)
-	// ScheduleErasure hides a person, and has them erased after a delay. It returns what ErasureStatus would.
-	ScheduleErasure(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error)
-	// ErasureStatus returns the date of a scheduled erasure, or the receipt once the person is erased.
-	ErasureStatus(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error)
-	// CancelErasure cancels a scheduled erasure.
-	CancelErasure(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error)
-	// PendingErasures returns the page of the scheduled erasures that begins at a cursor below twice [cloakroom.Slots].
-	PendingErasures(ctx context.Context, req *Request, from int) ([]byte, error)
-	// BlockSource forbids or allows a new person for a source.
-	BlockSource(ctx context.Context, req *Request, source *Source, blocked bool) error
-	// Duplicates lists the people who share the value of a unique field.
-	Duplicates(ctx context.Context, req *Request) ([]byte, error)
-	// Check returns the state of each person.
-	Check(ctx context.Context, req *Request, check *Check) ([]cloakroom.State, error)
-	// TieBatch ties the sources of people, who all have an id and a subject, and reports which ties hold.
-	TieBatch(ctx context.Context, req *Request, batch *Check) ([]bool, error)
+	EraseFields(ctx context.Context, req *WriteRequest, id cloakroom.Pseudonym, names [][]byte) ([]byte, error)
 }
 
 // FlagChange places or lifts one flag.
@@ -65,12 +48,12 @@ var (
 
 // handleFlags serves GET /v1/subjects/{id}/flags.
 func handleFlags(x *exchange) error {
-	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) { return x.server.service.Flags(x.ctx, &x.req, id) })
+	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) { return x.server.routes.Rights.Flags(x.ctx, &x.req, id) })
 }
 
 // handleSetFlags serves PATCH /v1/subjects/{id}/flags.
 func handleSetFlags(x *exchange) error {
-	if x.req.HasIfMatch {
+	if x.write.HasIfMatch {
 		return errFlagVersion
 	}
 	changes, err := x.decoder.flagChanges(x.req.Body)
@@ -78,7 +61,7 @@ func handleSetFlags(x *exchange) error {
 		return err
 	}
 	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) {
-		return x.server.service.SetFlags(x.ctx, &x.req, id, changes)
+		return x.server.routes.Rights.SetFlags(x.ctx, &x.req, id, changes)
 	})
 }
 
@@ -91,7 +74,7 @@ func handleEraseFields(x *exchange) error {
 		return problem.Malformed("name the fields to erase, as in ?fields=email,phone")
 	}
 	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) {
-		return x.server.service.EraseFields(x.ctx, &x.req, id, x.query.Fields)
+		return x.server.routes.Rights.EraseFields(x.ctx, &x.write, id, x.query.Fields)
 	})
 }
 
@@ -120,7 +103,7 @@ func handleReport(x *exchange) error {
 	if err := reply.begin(x.ctx, x.server.pool, 2<<10, false); err != nil {
 		return err
 	}
-	if err := x.server.service.Report(x.ctx, &x.req, id, reply); err != nil {
+	if err := x.server.routes.Rights.Report(x.ctx, &x.req, id, reply); err != nil {
 		return err
 	}
 	if reply.err != nil {
@@ -136,18 +119,25 @@ func (r *SubjectReply) EndWith(object []byte) {
 	}
 }
 
+// DuplicatesFunc lists, as JSON, the people who share the value of a unique field. With canonical, it compares values
+// as if every unique field had "compare: canonical" in the schema.
+type DuplicatesFunc func(ctx context.Context, req *Request, canonical bool) ([]byte, error)
+
 // handleDuplicates serves GET /v1/duplicates.
 func handleDuplicates(x *exchange) error {
-	x.req.Canonical = x.r.URL.RawQuery == "compare=canonical"
-	if !x.req.Canonical && x.r.URL.RawQuery != "" {
+	canonical := x.r.URL.RawQuery == "compare=canonical"
+	if !canonical && x.r.URL.RawQuery != "" {
 		return problem.Malformed("the only parameter is compare=canonical")
 	}
-	document, err := x.server.service.Duplicates(x.ctx, &x.req)
+	document, err := x.server.routes.Duplicates(x.ctx, &x.req, canonical)
 	if err != nil {
 		return err
 	}
 	return x.sendJSON(document)
 }
+
+// BlockSourceFunc forbids or allows a new person for a source.
+type BlockSourceFunc func(ctx context.Context, req *Request, source *Source, blocked bool) error
 
 // handleBlock serves POST /v1/subjects/by-source/block.
 func handleBlock(x *exchange) error { return x.setBlock(true, `{"blocked":true}`) }
@@ -156,7 +146,7 @@ func handleBlock(x *exchange) error { return x.setBlock(true, `{"blocked":true}`
 func handleUnblock(x *exchange) error { return x.setBlock(false, `{"blocked":false}`) }
 
 func (x *exchange) setBlock(blocked bool, answer string) (err error) {
-	if x.req.HasIfMatch {
+	if x.write.HasIfMatch {
 		return errFlagVersion
 	}
 	var source Source
@@ -164,22 +154,10 @@ func (x *exchange) setBlock(blocked bool, answer string) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := x.server.service.BlockSource(x.ctx, &x.req, &source, blocked); err != nil {
+	if err := x.server.routes.BlockSource(x.ctx, &x.req, &source, blocked); err != nil {
 		return err
 	}
 	return x.sendJSON([]byte(answer))
-}
-
-// boolOfQuery parses a query that may have one boolean. It ignores case, because Python writes True and False.
-func (x *exchange) boolOfQuery(name string, into *bool) error {
-	switch strings.ToLower(x.r.URL.RawQuery) {
-	case "", name + "=false":
-	case name + "=true":
-		*into = true
-	default:
-		return problem.Malformed("the query string must be " + name + "=true or " + name + "=false")
-	}
-	return nil
 }
 
 // flagChanges decodes {"restrictions"?:{purpose:bool},"objections"?:{purpose:bool},"hold"?:bool}.

@@ -26,15 +26,15 @@ func (f *fakeService) Report(_ context.Context, req *Request, id cloakroom.Pseud
 	return f.called(req)
 }
 
-func (f *fakeService) EraseFields(_ context.Context, req *Request, _ cloakroom.Pseudonym, _ [][]byte) ([]byte, error) {
-	return []byte(strings.Replace(fakeReceipt, `"statement":"`, `"fields":["name"],"statement":"fields `, 1)), f.called(req)
+func (f *fakeService) EraseFields(_ context.Context, req *WriteRequest, _ cloakroom.Pseudonym, _ [][]byte) ([]byte, error) {
+	return []byte(strings.Replace(fakeReceipt, `"statement":"`, `"fields":["name"],"statement":"fields `, 1)), f.calledToWrite(req)
 }
 
 func (f *fakeService) PendingErasures(_ context.Context, req *Request, _ int) ([]byte, error) {
 	return []byte(`{"erasures":[]}`), f.called(req)
 }
 
-func (f *fakeService) Duplicates(_ context.Context, req *Request) ([]byte, error) {
+func (f *fakeService) Duplicates(_ context.Context, req *Request, _ bool) ([]byte, error) {
 	return []byte(`{"duplicates":[],"more":false}`), f.called(req)
 }
 
@@ -87,8 +87,8 @@ func (f *fakeService) ErasureStatus(_ context.Context, req *Request, id cloakroo
 	return []byte(`{"id":"` + id.String() + `","state":"none"}`), f.called(req)
 }
 
-func (f *fakeService) ScheduleErasure(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error) {
-	return f.ErasureStatus(ctx, req, id)
+func (f *fakeService) ScheduleErasure(ctx context.Context, req *WriteRequest, id cloakroom.Pseudonym, _ bool) ([]byte, error) {
+	return f.ErasureStatus(ctx, req.Request, id)
 }
 
 func (f *fakeService) CancelErasure(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error) {

@@ -12,6 +12,41 @@ import (
 	"cloakroom/internal/problem"
 )
 
+// Routes holds the services behind the routes that need the node's keys. Every field is required. Each type is
+// declared beside the handlers that call it.
+//
+// Every []byte in a request points into guarded memory or a header, and is valid only during the call. To keep one, a
+// service must copy it into guarded memory. The ctx of Get and Resolve may be reused for another request, unless its
+// Done method was called.
+//
+// Errors are the sentinels of package cloakroom, which may be wrapped. An error with a method RetryAfter()
+// time.Duration sets the Retry-After header. Any other error is logged, and the caller sees "internal error".
+type Routes struct {
+	Reader  Reader
+	Search  SearchFunc
+	Arrange ArrangeFunc
+	Events  EventsFunc
+
+	Writer   Writer
+	Claim    ClaimFunc
+	Check    CheckFunc
+	Sources  Sources
+	TieBatch TieBatchFunc
+
+	Eraser      Eraser
+	Scheduler   ErasureScheduler
+	Rights      Rights
+	BlockSource BlockSourceFunc
+	Duplicates  DuplicatesFunc
+
+	MintGrant MintGrantFunc
+	Holders   Holders
+
+	Schemas     Schemas
+	LookUpToken LookUpTokenFunc
+	BackupState BackupStateFunc
+}
+
 // call is one method of one resource.
 type call struct {
 	name    string // the call's label in metrics
@@ -134,9 +169,6 @@ func (x *exchange) findResource(path string) *resource {
 	if x.server.browser != nil {
 		return x.findBrowserResource(path)
 	}
-	if path == "/v1/browser-grants" && x.server.grants != nil {
-		return &grantsResource
-	}
 	switch path {
 	case "/v1/resolve":
 		return &resolveResource
@@ -154,6 +186,8 @@ func (x *exchange) findResource(path string) *resource {
 		return &checkResource
 	case "/v1/subjects/sources":
 		return &tieBatchResource
+	case "/v1/browser-grants":
+		return &grantsResource
 	case "/v1/events":
 		return &eventsResource
 	case "/v1/subjects/by-source":

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"net/http"
 	"strconv"
 	"strings"
@@ -22,6 +23,9 @@ const (
 	maxLocaleBytes       = 64
 	maxSearchCursorBytes = 2048 // enough for the values of MaxSearchedFields
 )
+
+// SearchFunc finds people by a value. If s.Fields names any, it writes their values into subjects.
+type SearchFunc func(ctx context.Context, req *Request, s *Search, subjects *ResolveReply) (Found, error)
 
 // Search asks for the people who have a value.
 type Search struct {
@@ -63,7 +67,7 @@ func handleSearch(x *exchange) (err error) {
 	}
 	reply := &x.resolveReply
 	reply.prepare(x.ctx, x.server.pool, &x.query)
-	found, err := x.server.service.Search(x.ctx, &x.req, &s, reply)
+	found, err := x.server.routes.Search(x.ctx, &x.req, &s, reply)
 	defer clear(found.IDs)
 	if err != nil {
 		return err
@@ -89,7 +93,7 @@ func handleSearch(x *exchange) (err error) {
 	if reply.err != nil {
 		return reply.err
 	}
-	x.setWithheld(s.Fields)
+	x.setWithheld(reply.Withheld, s.Fields)
 	return x.send(http.StatusOK, typeJSON, reply.buf)
 }
 

@@ -20,7 +20,8 @@ func TestSelfTestPassesWithOrWithoutTLSAndFailsIfTLSIsBroken(t *testing.T) {
 		"client certificates": {Certificates: secure.Certificates, ClientAuth: tls.RequireAnyClientCert},
 		"broken":              {GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return nil, errors.New("none") }},
 	} {
-		cfg := Config{Service: new(fakeService), Pool: testPool(t), Listener: new(net.TCPListener), TLS: conf,
+		cfg := Config{Callers: new(fakeService), Monitor: new(fakeService), Routes: new(Routes),
+			Pool: testPool(t), Listener: new(net.TCPListener), TLS: conf,
 			Observe: func(call string, _ int, _ time.Duration) { t.Errorf("%s: %s was counted", name, call) }}
 		err := SelfTest(cfg)
 		if (err != nil) != (name == "broken") || err != nil && !strings.Contains(err.Error(), runtime.Version()) {

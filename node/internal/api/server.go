@@ -17,12 +17,15 @@ import (
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/tlsrecord"
 	"cloakroom/internal/wait"
+	"cloakroom/node/internal/access"
 	"cloakroom/securemem"
 )
 
 // Server is the API server on one listener.
 type Server struct {
-	service Service
+	callers Callers
+	monitor Monitor
+	routes  *Routes
 	pool    *securemem.Pool
 	limits  Limits
 	tls     *tls.Config
@@ -35,9 +38,8 @@ type Server struct {
 	reads *wait.Reads
 	turns *Turns
 
-	grants        Grants
 	browser       *browser // nil: this is the API for services
-	mayRebalance  func(Caller) bool
+	mayRebalance  func(*access.Caller) bool
 	exchangeCode  CodeExchanger
 	publicMetrics func(refusal error) http.Handler
 
@@ -93,7 +95,9 @@ func New(cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("build the API server: %w", err)
 	}
 	s := &Server{
-		service:  cfg.Service,
+		callers:  cfg.Callers,
+		monitor:  cfg.Monitor,
+		routes:   cfg.Routes,
 		pool:     cfg.Pool,
 		limits:   cfg.Limits,
 		tls:      cfg.TLS,
@@ -107,7 +111,6 @@ func New(cfg Config) (*Server, error) {
 		accepted: make(chan struct{}),
 	}
 	s.exchangeCode, s.publicMetrics = cfg.ExchangeCode, cfg.PublicMetrics
-	s.grants = cfg.Grants
 	s.mayRebalance = cfg.MayRebalance
 	s.reads = cfg.Reads
 	s.turns = cfg.Turns

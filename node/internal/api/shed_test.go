@@ -43,9 +43,9 @@ func TestABusyNodeAnswersProbesAndScrapes(t *testing.T) {
 }
 
 // fullQueues refuses each item of a batch.
-type fullQueues struct{ Service }
+type fullQueues struct{ Writer }
 
-func (fullQueues) DepositBatch(_ context.Context, _ *Request, _ []Deposit, results []Deposited) error {
+func (fullQueues) DepositBatch(_ context.Context, _ *WriteRequest, _ Batch, results []Deposited) error {
 	for i := range results {
 		results[i].Err = cloakroom.ErrOverloaded
 	}
@@ -54,11 +54,11 @@ func (fullQueues) DepositBatch(_ context.Context, _ *Request, _ []Deposit, resul
 
 func TestEachWayOfSheddingIsCountedOnce(t *testing.T) {
 	f := startServer(t, &fakeService{err: cloakroom.ErrOverloaded}, func(cfg *Config) {
-		cfg.Service, cfg.Limits.Streams, cfg.Limits.StreamsEach = fullQueues{cfg.Service}, 2, 1
+		cfg.Routes.Writer, cfg.Limits.Streams, cfg.Limits.StreamsEach = fullQueues{cfg.Routes.Writer}, 2, 1
 	})
 	checkProblem(t, f.do("POST", "/v1/resolve", okIDs), 503, "overloaded")
 	f.do("POST", "/v1/subjects/batch", `{"subjects":[{"fields":{"a":"b"}},{"fields":{"a":"c"}}]}`)
-	for _, holder := range []string{theCaller.Name(), "another"} {
+	for _, holder := range []string{theCaller.Principal, "another"} {
 		if err := f.server.streams.enter(holder); err != nil {
 			t.Fatal(err)
 		}

@@ -11,37 +11,72 @@ import (
 	"cloakroom/securemem"
 )
 
+// Sources finds and stores people by their login identities.
+type Sources interface {
+	// Upsert creates, or finds and replaces, the subject of a source. It returns the pseudonym in the
+	// deposit's domain.
+	Upsert(ctx context.Context, req *WriteRequest, source *Source, d *Deposit) (Deposited, error)
+	// FindOrCreate is like Upsert, but replaces no value. With fill, it adds the fields that a person lacks, even if
+	// they already have a pseudonym in the domain.
+	FindOrCreate(ctx context.Context, req *WriteRequest, source *Source, d *Deposit, fill bool) (Deposited, error)
+	// LookUp returns the pseudonym of a source in a domain, and changes nothing.
+	LookUp(ctx context.Context, req *Request, source *Source, domain []byte) (Deposited, error)
+	// Tie makes a source lead to an existing subject.
+	Tie(ctx context.Context, req *WriteRequest, id cloakroom.Pseudonym, source *Source, options TieOptions) (Deposited, error)
+}
+
+// Source is a login identity: an identity provider and its name for the person. Both are personal data and are
+// in guarded memory.
+type Source struct {
+	Issuer  []byte // 1 to MaxIssuerBytes
+	Subject []byte // 1 to MaxSourceBytes
+}
+
+// TieOptions says what a tie may take away.
+type TieOptions struct {
+	// Replace makes the tie replace the person's source of that issuer.
+	Replace bool
+	// TakeFrom, with Replace, names another person who has the new source now. The tie may take it from them.
+	TakeFrom cloakroom.Pseudonym
+}
+
 // handleUpsert serves PUT /v1/subjects/by-source.
-func handleUpsert(x *exchange) error { return x.writeBySource(x.server.service.Upsert) }
+func handleUpsert(x *exchange) error {
+	var source Source
+	if err := x.decodeUpsert(&source); err != nil {
+		return err
+	}
+	done, err := x.server.routes.Sources.Upsert(x.ctx, &x.write, &source, &x.subject)
+	if err != nil {
+		return err
+	}
+	return x.sendDeposited(done.status(), &done)
+}
 
 // handleFindOrCreate serves POST /v1/subjects/by-source.
 func handleFindOrCreate(x *exchange) error {
-	x.req.Fill = x.r.URL.RawQuery == "fill=true"
-	if !x.req.Fill && x.r.URL.RawQuery != "" {
+	fill := x.r.URL.RawQuery == "fill=true"
+	if !fill && x.r.URL.RawQuery != "" {
 		return problem.Malformed("the only parameter is fill=true")
 	}
-	if x.req.HasIfMatch {
+	if x.write.HasIfMatch {
 		return problem.Malformed("header If-Match is not allowed here: the call replaces nothing")
 	}
-	return x.writeBySource(x.server.service.FindOrCreate)
+	var source Source
+	if err := x.decodeUpsert(&source); err != nil {
+		return err
+	}
+	done, err := x.server.routes.Sources.FindOrCreate(x.ctx, &x.write, &source, &x.subject, fill)
+	if err != nil {
+		return err
+	}
+	return x.sendDeposited(done.status(), &done)
 }
 
-func (x *exchange) writeBySource(write func(context.Context, *Request, *Source, *Deposit) (Deposited, error)) error {
-	var source Source
-	var err error
-	securemem.Do(func() { err = x.decoder.upsert(x.req.Body, &source, &x.subject) })
-	if err != nil {
-		return err
-	}
-	done, err := write(x.ctx, &x.req, &source, &x.subject)
-	if err != nil {
-		return err
-	}
-	status := http.StatusOK
-	if done.Created {
-		status = http.StatusCreated
-	}
-	return x.sendDeposited(status, &done)
+// decodeUpsert reads the body into source and x.subject.
+func (x *exchange) decodeUpsert(source *Source) (err error) {
+	securemem.Do(func() { err = x.decoder.upsert(x.req.Body, source, &x.subject) })
+	return err
 }
 
 // handleLookUp serves POST /v1/subjects/by-source/lookup. It is a POST because a source is personal data, and must
@@ -53,7 +88,7 @@ func handleLookUp(x *exchange) (err error) {
 	if err != nil {
 		return err
 	}
-	found, err := x.server.service.LookUp(x.ctx, &x.req, &source, domain)
+	found, err := x.server.routes.Sources.LookUp(x.ctx, &x.req, &source, domain)
 	if err != nil {
 		return err
 	}
@@ -62,18 +97,19 @@ func handleLookUp(x *exchange) (err error) {
 
 // handleTie serves PUT /v1/subjects/{id}/source.
 func handleTie(x *exchange) (err error) {
+	var options TieOptions
 	for parameter := range strings.SplitSeq(x.r.URL.RawQuery, "&") {
 		if from, is := strings.CutPrefix(parameter, "take_from="); is {
-			if x.req.TakeFrom, err = cloakroom.ParsePseudonym(bytesOf(from)); err != nil {
+			if options.TakeFrom, err = cloakroom.ParsePseudonym(bytesOf(from)); err != nil {
 				return err
 			}
 		} else if parameter == "replace=true" {
-			x.req.ReplaceSource = true
+			options.Replace = true
 		} else if parameter != "" {
 			return problem.Malformed("the only parameters are replace=true and take_from")
 		}
 	}
-	if x.r.URL.RawQuery != "" && (!x.req.ReplaceSource || x.req.HasIfMatch) {
+	if x.r.URL.RawQuery != "" && (!options.Replace || x.write.HasIfMatch) {
 		return problem.Malformed("take_from needs replace=true, which takes no If-Match")
 	}
 	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
@@ -85,7 +121,7 @@ func handleTie(x *exchange) (err error) {
 	if err != nil {
 		return err
 	}
-	done, err := x.server.service.Tie(x.ctx, &x.req, id, &source)
+	done, err := x.server.routes.Sources.Tie(x.ctx, &x.write, id, &source, options)
 	if err != nil {
 		return err
 	}

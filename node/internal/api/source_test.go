@@ -54,14 +54,14 @@ func TestUpsertPassesIssuerAndSubjectUnescapedToTheService(t *testing.T) {
 	}
 }
 
-func (f *fakeService) FindOrCreate(ctx context.Context, req *Request, source *Source, d *Deposit) (Deposited, error) {
+func (f *fakeService) FindOrCreate(ctx context.Context, req *WriteRequest, source *Source, d *Deposit, _ bool) (Deposited, error) {
 	return f.Upsert(ctx, req, source, d)
 }
 
 func (f *fakeService) LookUp(ctx context.Context, req *Request, source *Source, domain []byte) (Deposited, error) {
-	return f.Upsert(ctx, req, source, &Deposit{Domain: domain})
+	return f.Upsert(ctx, &WriteRequest{Request: req}, source, &Deposit{Domain: domain})
 }
 
-func (f *fakeService) Tie(ctx context.Context, req *Request, _ cloakroom.Pseudonym, source *Source) (Deposited, error) {
+func (f *fakeService) Tie(ctx context.Context, req *WriteRequest, _ cloakroom.Pseudonym, source *Source, _ TieOptions) (Deposited, error) {
 	return f.Upsert(ctx, req, source, &Deposit{})
 }

@@ -1,24 +1,37 @@
 package api
 
 import (
+	"context"
 	"net/http"
 	"slices"
-	"strconv"
 
 	"cloakroom"
 	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
+// Writer stores people under their pseudonyms.
+type Writer interface {
+	// Deposit stores a new subject under an id that the service draws.
+	Deposit(ctx context.Context, req *WriteRequest, d *Deposit) (Deposited, error)
+	// DepositBatch stores each item atomically and fills results, which has one for each item. An error means
+	// that nothing was written; Faults then lists all faulty items. Otherwise each item's error is in its result.
+	DepositBatch(ctx context.Context, req *WriteRequest, batch Batch, results []Deposited) error
+	// Put creates or replaces the subject with this id.
+	Put(ctx context.Context, req *WriteRequest, id cloakroom.Pseudonym, d *Deposit) (Deposited, error)
+	// Patch changes the named fields; kind Null erases one. d has no domain.
+	Patch(ctx context.Context, req *WriteRequest, id cloakroom.Pseudonym, d *Deposit) (Deposited, error)
+}
+
 // handleDeposit serves POST /v1/subjects.
 func handleDeposit(x *exchange) error {
-	if x.req.HasIfMatch {
+	if x.write.HasIfMatch {
 		return problem.Malformed("header If-Match is not allowed for a new subject")
 	}
 	if err := x.decodeDeposit(); err != nil {
 		return err
 	}
-	done, err := x.server.service.Deposit(x.ctx, &x.req, &x.subject)
+	done, err := x.server.routes.Writer.Deposit(x.ctx, &x.write, &x.subject)
 	if err != nil {
 		return err
 	}
@@ -41,15 +54,11 @@ func handlePut(x *exchange) error {
 	if err := x.decodeDeposit(); err != nil {
 		return err
 	}
-	done, err := x.server.service.Put(x.ctx, &x.req, id, &x.subject)
+	done, err := x.server.routes.Writer.Put(x.ctx, &x.write, id, &x.subject)
 	if err != nil {
 		return err
 	}
-	status := http.StatusOK
-	if done.Created {
-		status = http.StatusCreated
-	}
-	return x.sendDeposited(status, &done)
+	return x.sendDeposited(done.status(), &done)
 }
 
 var errMergesObjects = cloakroom.Because(cloakroom.ErrMediaType,
@@ -68,58 +77,29 @@ func handlePatch(x *exchange) error {
 	if mergesObjects(x.r.Header, x.subject.Fields) {
 		return errMergesObjects
 	}
-	done, err := x.server.service.Patch(x.ctx, &x.req, id, &x.subject)
+	done, err := x.server.routes.Writer.Patch(x.ctx, &x.write, id, &x.subject)
 	if err != nil {
 		return err
 	}
 	return x.sendDeposited(http.StatusOK, &done)
 }
 
-// handleErase serves DELETE /v1/subjects/{id}.
-func handleErase(x *exchange) error {
-	if err := x.boolOfQuery("block_source", &x.req.BlockSource); err != nil {
-		return err
-	}
-	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) {
-		return x.server.service.Erase(x.ctx, &x.req, id)
-	})
-}
-
-// handleReceipt serves GET /v1/subjects/{id}/receipt.
-func handleReceipt(x *exchange) error {
-	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
-	if err != nil {
-		return err
-	}
-	receipt, missing, err := x.server.service.FilesReceipt(x.ctx, &x.req, id)
-	if err != nil {
-		return err
-	}
-	if missing > 0 {
-		body := append(x.begin(), `{"nodes_missing":`+strconv.Itoa(missing)+`}`...)
-		return x.sendPlain(http.StatusAccepted, typeJSON, body)
-	}
-	return x.sendJSON(receipt)
-}
-
 // handleDepositBatch serves POST /v1/subjects/batch.
 func handleDepositBatch(x *exchange) error {
-	if x.req.HasIfMatch {
+	if x.write.HasIfMatch {
 		return problem.Malformed("header If-Match is not allowed for a batch")
 	}
-	var items []Deposit
+	var batch Batch
 	var err error
-	securemem.Do(func() { items, err = x.decoder.batch(x.req.Body) })
-	defer clear(items)
+	securemem.Do(func() { batch, err = x.decoder.batch(x.req.Body) })
+	defer clear(batch.Items)
 	if err != nil {
 		return err
 	}
 	x.shrinkTurn(workBytes)
-	x.req.IfAbsent = x.decoder.ifAbsent
-	x.req.KeepOmitted = x.decoder.keepOmitted
-	results := make([]Deposited, len(items))
+	results := make([]Deposited, len(batch.Items))
 	defer clear(results)
-	if err := x.server.service.DepositBatch(x.ctx, &x.req, items, results); err != nil {
+	if err := x.server.routes.Writer.DepositBatch(x.ctx, &x.write, batch, results); err != nil {
 		return err
 	}
 	for i := range results {
@@ -180,8 +160,8 @@ func (x *exchange) sendDeposited(status int, done *Deposited) error {
 
 // setIndex sets the Cloakroom-Index header, if the service has supplied one.
 func (x *exchange) setIndex() {
-	if len(x.req.ReplyIndex) > 0 {
-		x.header()["Cloakroom-Index"] = []string{string(x.req.ReplyIndex)}
+	if len(x.write.ReplyIndex) > 0 {
+		x.header()["Cloakroom-Index"] = []string{string(x.write.ReplyIndex)}
 	}
 }
 

@@ -2,56 +2,34 @@ package api
 
 import (
 	"bytes"
+	"context"
 	"net/http"
 
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 )
 
+// Monitor describes the node. It must work before the node has its keys. Documents are JSON.
+type Monitor interface {
+	// Ready reports whether this node can answer. body is for /readyz?verbose, and may be nil.
+	// err is ErrSealed, ErrStarting, ...
+	Ready(verbose bool) (body []byte, err error)
+	// PublicKeys returns the public signing keys, present and past. A node without its keys returns an error.
+	PublicKeys() ([]byte, error)
+	// Status returns the operator's view of the node.
+	Status(ctx context.Context, req *Request) ([]byte, error)
+	// Metrics returns a handler for the node's metrics, or [cloakroom.ErrDenied] if req.Caller may not see them.
+	Metrics(ctx context.Context, req *Request) (http.Handler, error)
+}
+
 // sendJSON sends content with status 200. content must hold no values.
 func (x *exchange) sendJSON(content []byte) error {
 	return x.sendPlain(http.StatusOK, typeJSON, append(x.begin(), content...))
 }
 
-// handleSchema serves GET /v1/schema.
-func handleSchema(x *exchange) error {
-	content, err := x.server.service.Schema(x.ctx, &x.req)
-	if err != nil {
-		return err
-	}
-	return x.sendJSON(content)
-}
-
-// handleSetSchema serves PUT /v1/schema.
-func handleSetSchema(x *exchange) error {
-	if x.req.HasIfMatch {
-		return problem.Malformed("header If-Match is not allowed for the schema, whose epoch is in the body")
-	}
-	if err := x.decoder.checkObject(x.req.Body); err != nil {
-		return err
-	}
-	content, err := x.server.service.SetSchema(x.ctx, &x.req, x.req.Body)
-	if err != nil {
-		return err
-	}
-	return x.sendJSON(content)
-}
-
-// handlePreviewSchema serves POST /v1/schema/preview.
-func handlePreviewSchema(x *exchange) error {
-	if err := x.decoder.checkObject(x.req.Body); err != nil {
-		return err
-	}
-	content, err := x.server.service.PreviewSchema(x.ctx, &x.req, x.req.Body)
-	if err != nil {
-		return err
-	}
-	return x.sendJSON(content)
-}
-
 // handleKeys serves GET /v1/keys.
 func handleKeys(x *exchange) error {
-	content, err := x.server.service.PublicKeys()
+	content, err := x.server.monitor.PublicKeys()
 	if err != nil {
 		return err
 	}
@@ -60,7 +38,7 @@ func handleKeys(x *exchange) error {
 
 // handleStatus serves GET /v1/sys/status.
 func handleStatus(x *exchange) error {
-	content, err := x.server.service.Status(x.ctx, &x.req)
+	content, err := x.server.monitor.Status(x.ctx, &x.req)
 	if err != nil {
 		return err
 	}
@@ -86,7 +64,7 @@ func handleLivez(x *exchange) error { return x.sendJSON([]byte(liveReply)) }
 
 // handleReadyz serves GET /readyz and /readyz?verbose.
 func handleReadyz(x *exchange) error {
-	content, err := x.server.service.Ready(httpspec.Verbose(x.r.URL.RawQuery))
+	content, err := x.server.monitor.Ready(httpspec.Verbose(x.r.URL.RawQuery))
 	if err != nil {
 		return err
 	}
@@ -98,7 +76,7 @@ func handleReadyz(x *exchange) error {
 
 // handleMetrics serves GET /metrics, if the service allows it.
 func handleMetrics(x *exchange) error {
-	handler, err := x.server.service.Metrics(x.ctx, &x.req)
+	handler, err := x.server.monitor.Metrics(x.ctx, &x.req)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
 	"slices"
 
@@ -8,6 +9,9 @@ import (
 	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
+
+// TieBatchFunc ties the sources of people, who all have an id and a subject, and reports which ties hold.
+type TieBatchFunc func(ctx context.Context, req *Request, batch *Check) ([]bool, error)
 
 var tieBatchResource = resource{post: &call{name: "tie-batch", people: writes, serve: handleTieBatch, body: MaxBatchBody}}
 
@@ -22,7 +26,7 @@ func handleTieBatch(x *exchange) (err error) {
 	if i := slices.IndexFunc(batch.People, func(p Checked) bool { return p.ID == cloakroom.Pseudonym{} || p.Subject == nil }); i >= 0 {
 		return inItem(i, problem.Malformed("id and subject are required"))
 	}
-	tied, err := x.server.service.TieBatch(x.ctx, &x.req, &batch)
+	tied, err := x.server.routes.TieBatch(x.ctx, &x.req, &batch)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,9 @@ import (
 	"cloakroom/node/internal/bearer"
 )
 
+// LookUpTokenFunc returns, as JSON, the caller's principal and what its token may do.
+type LookUpTokenFunc func(ctx context.Context, req *Request) ([]byte, error)
+
 // CodeExchanger replaces a single-use code with the bearer token that has the given hash, and audits the
 // attempt. It must not retain code.
 type CodeExchanger func(ctx context.Context, id RequestID, code []byte, hash string) (principal string, err error)
@@ -20,7 +23,7 @@ var tokenResource = resource{
 
 // handleLookUpToken serves GET /v1/token.
 func handleLookUpToken(x *exchange) error {
-	content, err := x.server.service.LookUpToken(x.ctx, &x.req)
+	content, err := x.server.routes.LookUpToken(x.ctx, &x.req)
 	if err != nil {
 		return err
 	}

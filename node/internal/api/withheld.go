@@ -9,14 +9,14 @@ import (
 // that leaves space in the headroom for the longest padding.
 const maxWithheld = 128
 
-// setWithheld sets the header that names the fields of Request.Withheld. requested are the field names of the request.
-func (x *exchange) setWithheld(requested [][]byte) {
-	if x.req.Withheld == 0 || x.server.browser != nil { // CORS headers fill the headroom of the browser listener
+// setWithheld sets the header that names the withheld fields. Bit i of withheld stands for requested[i].
+func (x *exchange) setWithheld(withheld uint64, requested [][]byte) {
+	if withheld == 0 || x.server.browser != nil { // CORS headers fill the headroom of the browser listener
 		return
 	}
 	list := x.withheldText[:0]
 	for i, name := range requested {
-		if x.req.Withheld>>i&1 == 0 {
+		if withheld>>i&1 == 0 {
 			continue
 		}
 		if len(list)+len(name) > maxWithheld {

@@ -1,14 +1,11 @@
 package subjects
 
 import (
-	"context"
 	"time"
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/audit"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/expiry"
 	"cloakroom/node/internal/subjects/internal/opaque"
 	"cloakroom/node/internal/subjects/internal/schema"
@@ -37,12 +34,6 @@ const MaxTokenBytes = api.MaxTokenBytes
 // cluster later.
 func NewFeed(shards int, of func() *cluster.Cluster, uptime func() time.Duration) (*Feed, error) {
 	return stream.NewFeed(shards, of, uptime)
-}
-
-// Refused audits a request that never reached a Service, such as one with an unknown bearer token or an
-// unreadable body.
-func Refused(ctx context.Context, log *audit.Log, req *api.Request, call string, why error) error {
-	return access.AuditRefusal(ctx, log, req, call, why)
 }
 
 // NewSweeper returns the sweeper for the subjects of a service.

@@ -11,7 +11,6 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 )
 
 // backupRequestInterval is the least time between a node's requests for a backup. Each takes two commands of the directory.
@@ -20,8 +19,8 @@ const backupRequestInterval = time.Second
 // BackupState tells a caller who may write how far the backups of a memory-only cluster reach. With request, it first asks
 // the backup job for a backup, which is audited.
 func (s *Service) BackupState(ctx context.Context, req *api.Request, request bool) ([]byte, error) {
-	c := req.Caller.(*access.Caller)
-	entry := access.NewEntry(req, "backup-state")
+	c := req.Caller
+	entry := req.NewEntry("backup-state")
 	if request {
 		entry.Action = "backup-request"
 	}

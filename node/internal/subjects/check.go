@@ -9,7 +9,6 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
 )
@@ -24,7 +23,7 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 	entry, how, err := r.s.authorizePerson(req, "check", policy.Deposit, issuer)
 	entry.Asked = len(check.People)
 	states := slices.Repeat([]cloakroom.State{cloakroom.StateAbsent}, len(check.People))
-	if err == nil && check.Details && !req.Caller.(*access.Caller).Grant.Actions.Has(policy.Resolve) {
+	if err == nil && check.Details && !req.Caller.Grant.Actions.Has(policy.Resolve) {
 		err = cloakroom.Because(cloakroom.ErrDenied, "details also take a grant with the action resolve")
 	}
 	if err == nil && check.Known { // this reveals whether a source has a person, as a tie does, so it needs the same action
@@ -55,7 +54,7 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 
 // checkIDs sets the states of the pseudonyms that exist in the caller's domains. It reads each shard once.
 func (r Rights) checkIDs(ctx context.Context, req *api.Request, check *api.Check, states []cloakroom.State) error {
-	c, people := req.Caller.(*access.Caller), check.People
+	c, people := req.Caller, check.People
 	positions := map[cloakroom.ShardID][]int{}
 	tokens := map[cloakroom.ShardID][]cloakroom.RecordToken{}
 	for i := range people {

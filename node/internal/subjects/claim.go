@@ -7,12 +7,11 @@ import (
 	"cloakroom"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 )
 
 // Claim turns provisional people into ordinary ones. It needs the action deposit, because it completes a deposit.
 func (s *Service) Claim(ctx context.Context, req *api.Request, ids []cloakroom.Pseudonym) (api.Claimed, error) {
-	c, entry := req.Caller.(*access.Caller), access.NewEntry(req, "claim")
+	c, entry := req.Caller, req.NewEntry("claim")
 	request := policy.Request{Action: policy.Deposit, NoFields: true}
 	request.Purpose, entry.Purpose = c.Rules.Purpose(req.Purpose)
 	for int(request.Domain)+1 < len(c.Rules.View.Domains) && !c.Grant.Domains.Has(request.Domain) {

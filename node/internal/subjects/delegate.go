@@ -8,12 +8,13 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
 )
 
 // Authenticate returns the live principal that owns a bearer token.
-func (s *Service) Authenticate(token []byte, from string) (api.Caller, error) {
+func (s *Service) Authenticate(token []byte, from string) (*access.Caller, error) {
 	return s.access.Authenticate(token, from)
 }
 
@@ -24,12 +25,12 @@ func (s *Service) CredentialOf(tokenHash [sha256.Size]byte) directory.Digest {
 
 // Permit authorizes and audits a request that only reports state.
 func (s *Service) Permit(ctx context.Context, req *api.Request, action policy.Action) error {
-	return s.access.Permit(ctx, req, action)
+	return s.access.Permit(ctx, req.NewEntry(string(action)), req.Caller, action)
 }
 
 // LookUpToken returns the caller's principal and what its token may do.
 func (s *Service) LookUpToken(ctx context.Context, req *api.Request) ([]byte, error) {
-	info, err := s.access.LookUpToken(ctx, req)
+	info, err := s.access.LookUpToken(ctx, req.NewEntry("token-lookup"), req.Caller)
 	if err != nil {
 		return nil, err
 	}
@@ -53,11 +54,6 @@ func (s *Service) PreviewSchema(ctx context.Context, req *api.Request, body []by
 
 // Warm derives the ciphers of all declared fields in advance, so that no request has to wait for that.
 func (s *Service) Warm() error { return s.schema.Warm() }
-
-// Events opens a stream of changes in the domains of the caller's grant.
-func (s *Service) Events(ctx context.Context, req *api.Request, cursor []byte) (api.EventStream, error) {
-	return s.events.Open(ctx, req, cursor)
-}
 
 // ServeSearch answers the search of another node.
 func (s *Service) ServeSearch(ctx context.Context, body []byte) ([]byte, error) {

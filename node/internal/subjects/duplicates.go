@@ -8,10 +8,10 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 )
 
 // CountDuplicates runs the background counts whose results [Service.DuplicateStatus] returns, until ctx ends.
@@ -35,17 +35,17 @@ var (
 
 // Duplicates lists the people who share the value of a unique field, by their first pseudonyms. The list includes restricted
 // people and those of every domain, so the caller's grant needs the action "rights" and all domains.
-func (r Rights) Duplicates(ctx context.Context, req *api.Request) ([]byte, error) {
-	c := req.Caller.(*access.Caller)
-	entry, err := r.s.access.AuthorizeAction(req, c, policy.Rights)
-	if err != nil {
+func (r Rights) Duplicates(ctx context.Context, req *api.Request, canonical bool) ([]byte, error) {
+	c := req.Caller
+	entry := req.NewEntry(string(policy.Rights))
+	if err := r.s.access.AuthorizeAction(&entry, c, policy.Rights); err != nil {
 		return nil, err
 	}
 	entry.Action = "duplicates"
 	if !c.CoversAllDomains() || slices.ContainsFunc(c.Rules.Unique, func(f *access.Field) bool { return !c.Grant.Fields.Has(f.Number) }) {
 		return nil, r.s.access.Refuse(entry, errSeesTooFew)
 	}
-	if req.Canonical && c.Grant.Form != policy.Plain { // a writer can store a guess in another spelling
+	if canonical && c.Grant.Form != policy.Plain { // a writer can store a guess in another spelling
 		return nil, r.s.access.Refuse(entry, errNeedsPlain)
 	}
 	ctx = context.WithoutCancel(ctx) // a count may outlast the request's time, so each step has its own limit
@@ -53,7 +53,7 @@ func (r Rights) Duplicates(ctx context.Context, req *api.Request) ([]byte, error
 	defer func() { clear(entry.Subjects) }()
 	for _, f := range c.Rules.Unique {
 		compared := *f
-		if req.Canonical {
+		if canonical {
 			compared.Compare = directory.Canonical // phone numbers are the same in both forms
 		}
 		groups, err := r.sharers(ctx, &entry, &compared)

@@ -10,9 +10,9 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/tombstone"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/node/internal/subjects/internal/write"
@@ -27,10 +27,10 @@ import (
 // The last two run in parallel. If either fails, the error is cloakroom.ErrOutcomeUnknown: the values are
 // gone from the shard, and a repeated call completes the erasure.
 
-// Erase removes a subject permanently and returns the signed receipt.
-func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
-	c := req.Caller.(*access.Caller)
-	entry, _, err := s.authorizePerson(req, "erase", policy.Erase, nil)
+// Erase removes a subject permanently and returns the signed receipt. With blockSources, it also blocks their sources.
+func (s *Service) Erase(ctx context.Context, req *api.WriteRequest, id cloakroom.Pseudonym, blockSources bool) ([]byte, error) {
+	c := req.Caller
+	entry, _, err := s.authorizePerson(req.Request, "erase", policy.Erase, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
 	if c.OnlySchedules() {
@@ -45,7 +45,7 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return nil, err
 	}
-	result, err := s.eraseAndConfirm(ctx, req, c, id)
+	result, err := s.eraseAndConfirm(ctx, &erasure{req: req, id: id, blockSources: blockSources})
 	if err := s.gate.Finish(&entry, err); err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (s *Service) erasureReceipt(id cloakroom.Pseudonym, result command.Result) 
 // some nodes have not confirmed that yet, it returns their number instead.
 func (s *Service) FilesReceipt(ctx context.Context, req *api.Request,
 	id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
-	c := req.Caller.(*access.Caller)
+	c := req.Caller
 	entry, _, err := s.authorizePerson(req, "receipt", c.FirstGranted(policy.Erase, policy.ScheduleErase), nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
@@ -80,9 +80,7 @@ func (s *Service) FilesReceipt(ctx context.Context, req *api.Request,
 
 // eraseAndConfirm performs all steps of an erasure. It does so for an already erased subject too, because
 // the earlier call may not have finished.
-func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *access.Caller,
-	id cloakroom.Pseudonym) (command.Result, error) {
-	e := &erasure{req: req, caller: c, id: id}
+func (s *Service) eraseAndConfirm(ctx context.Context, e *erasure) (command.Result, error) {
 	done, err := s.proposeErase(ctx, e)
 	for try := 1; try < store.MaxRetries; try++ {
 		retryable := errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errKeepsChanging)
@@ -103,12 +101,12 @@ func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *acce
 	if err != nil {
 		return done.Result, err
 	}
-	s.opaque.SetReplyIndex(req, []cloakroom.Index{done.at})
+	s.opaque.SetReplyIndex(e.req, []cloakroom.Index{done.at})
 	s.store.RemoveForwards(ctx, e.references)
 	s.flags.Remove(ctx, &e.person)
 	done.Domain = e.person.Domain // domain of the pseudonym that the caller named
 	blockedNow := e.blocks != nil && tombstone.KindOf(done.Version) == tombstone.Blocked
-	if req.BlockSource && !blockedNow {
+	if e.blockSources && !blockedNow {
 		return done.Result, s.checkStillBlocked(&done, rows)
 	}
 	return done.Result, nil
@@ -126,9 +124,9 @@ func (s *Service) confirm(ctx context.Context, done *erased) ([]directory.Erasur
 
 // erasure is the state of one call of [Service.Erase] across its attempts.
 type erasure struct {
-	req    *api.Request
-	caller *access.Caller
-	id     cloakroom.Pseudonym
+	req          *api.WriteRequest
+	id           cloakroom.Pseudonym
+	blockSources bool
 
 	person     flags.Person
 	references []store.SourceReference // one for each of the person's sources
@@ -146,7 +144,7 @@ type erased struct {
 // shard removes the subject's handles and secondary pseudonyms with it, whichever of its
 // pseudonyms the caller named.
 func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) {
-	c := e.caller
+	c := e.req.Caller
 	base, err := s.store.Find(ctx, c.Rules, nil, e.id)
 	if err != nil {
 		return erased{}, err
@@ -173,7 +171,7 @@ func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) 
 	}
 	// The references are only for RemoveForwards, so a failure must not stop the erasure.
 	e.references, _ = s.store.ReferencesOf(ctx, &base)
-	if e.req.BlockSource {
+	if e.blockSources {
 		return s.eraseAndBlock(ctx, e)
 	}
 	return s.eraseOnce(ctx, e)
@@ -272,13 +270,13 @@ func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Era
 
 // EraseFields erases fields as a PATCH with null does, and returns a signed receipt. For each of names, it also
 // erases the retired fields that once had that name. The receipt names those of them that the grant does not cover.
-func (r Rights) EraseFields(ctx context.Context, req *api.Request, id cloakroom.Pseudonym,
+func (r Rights) EraseFields(ctx context.Context, req *api.WriteRequest, id cloakroom.Pseudonym,
 	names [][]byte) ([]byte, error) {
-	if req.Caller.(*access.Caller).OnlySchedules() {
-		return nil, r.s.access.Refuse(access.NewEntry(req, string(policy.Update)), errOnlyClears)
+	if req.Caller.OnlySchedules() {
+		return nil, r.s.access.Refuse(req.NewEntry(string(policy.Update)), errOnlyClears)
 	}
 	item := api.Deposit{ID: id, HasID: true}
-	for _, name := range req.Caller.(*access.Caller).WithRetired(names) {
+	for _, name := range req.Caller.WithRetired(names) {
 		item.Fields = append(item.Fields, api.FieldValue{Name: []byte(name), Kind: api.Null})
 	}
 	// If the shard took this for a retry, it would erase nothing, and the receipt could be false.

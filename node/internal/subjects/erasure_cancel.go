@@ -7,9 +7,9 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
 )
@@ -52,7 +52,7 @@ func (r cancelRule) check(p *flags.Person, erasure *directory.Flag) error {
 // CancelErasure cancels a person's scheduled erasure. A caller without the action rights cancels only its own.
 func (r Rights) CancelErasure(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
 	s := r.s
-	c := req.Caller.(*access.Caller)
+	c := req.Caller
 	action := c.FirstGranted(policy.Rights, policy.ScheduleErase, policy.Erase)
 	entry, _, err := s.authorizePerson(req, "cancel-erase", action, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}

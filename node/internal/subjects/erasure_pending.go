@@ -9,9 +9,9 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 )
 
 // pendingList is one page of the scheduled erasures.
@@ -23,9 +23,9 @@ type pendingList struct {
 // PendingErasures lists the people of the caller's domains who await erasure, from a cursor on. A cursor is the number
 // of a group of [Rights.groupErasures], so a page never ends inside a group.
 func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from int) ([]byte, error) {
-	c := req.Caller.(*access.Caller)
-	entry, err := r.s.access.AuthorizeAction(req, c, policy.Rights)
-	if err != nil {
+	c := req.Caller
+	entry := req.NewEntry(string(policy.Rights))
+	if err := r.s.access.AuthorizeAction(&entry, c, policy.Rights); err != nil {
 		return nil, err
 	}
 	entry.Action = "pending-erasures"

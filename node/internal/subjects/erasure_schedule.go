@@ -11,9 +11,9 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/flags"
 )
 
@@ -46,17 +46,18 @@ type erasureStatus struct {
 
 // ScheduleErasure hides a person on every node, and has them erased after the delay of the caller's grant. A repeated
 // call keeps the first date.
-func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
+func (r Rights) ScheduleErasure(ctx context.Context, req *api.WriteRequest, id cloakroom.Pseudonym,
+	blockSources bool) ([]byte, error) {
 	s := r.s
-	c := req.Caller.(*access.Caller)
+	c := req.Caller
 	action := c.FirstGranted(policy.ScheduleErase, policy.Erase)
-	if req.BlockSource { // as for a block by itself
+	if blockSources { // as for a block by itself
 		action = policy.Erase
 	}
-	entry, _, err := s.authorizePerson(req, "schedule-erase", action, nil)
+	entry, _, err := s.authorizePerson(req.Request, "schedule-erase", action, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
-	if req.BlockSource && c.OnlySchedules() {
+	if blockSources && c.OnlySchedules() {
 		entry.Denial = policy.Denial{}
 		err = errBlockNeedsErase
 	} else if err == nil && c.LacksFields {
@@ -69,18 +70,19 @@ func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakr
 		return nil, err
 	}
 	var status []byte
-	err = s.schedule(ctx, req, c, id)
+	err = s.schedule(ctx, req, id, blockSources)
 	if err == nil || errors.Is(err, cloakroom.ErrErased) {
-		status, err = s.erasureStatus(ctx, c, id, req.BlockSource)
+		status, err = s.erasureStatus(ctx, c, id, blockSources)
 		err = flags.Unconfirmed(err)
 	}
 	return status, s.gate.Finish(&entry, err)
 }
 
-// schedule places the flag of a scheduled erasure, and the blocks that req asks for. If the person already awaits
+// schedule places the flag of a scheduled erasure, and blocks if asked to. If the person already awaits
 // erasure, it places them again without a charge, because the earlier call may not have finished, and because the
 // directory must learn that a second principal has asked.
-func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Caller, id cloakroom.Pseudonym) error {
+func (s *Service) schedule(ctx context.Context, req *api.WriteRequest, id cloakroom.Pseudonym, blockSources bool) error {
+	c := req.Caller
 	p, err := s.findToSchedule(ctx, req, c, id)
 	if err != nil {
 		return err
@@ -101,11 +103,11 @@ func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Call
 	}
 	flag := s.flags.NewErasure(&p, c.EraseDelay())
 	// Only the action rights lifts blocks, so an erasure that blocks sources is nobody's own.
-	if !req.BlockSource && s.cluster.Directory().Features().OwnErasures() {
+	if !blockSources && s.cluster.Directory().Features().OwnErasures() {
 		flag.By = c.Principal
 	}
 	place := []directory.Flag{flag}
-	if req.BlockSource {
+	if blockSources {
 		blocks, err := s.ownBlocks(ctx, &p)
 		if err != nil {
 			return err
@@ -121,7 +123,7 @@ func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Call
 
 // findToSchedule returns a person of the caller's domains, even an erased or expired one. The person has no record if
 // [Service.checkErasesUnknown] allows that.
-func (s *Service) findToSchedule(ctx context.Context, req *api.Request, c *access.Caller,
+func (s *Service) findToSchedule(ctx context.Context, req *api.WriteRequest, c *access.Caller,
 	id cloakroom.Pseudonym) (flags.Person, error) {
 	found, err := s.store.Find(ctx, c.Rules, nil, id)
 	if err == nil && !found.VisibleTo(c) {
@@ -136,7 +138,7 @@ func (s *Service) findToSchedule(ctx context.Context, req *api.Request, c *acces
 // ErasureStatus says whether a person's erasure is scheduled, or returns its receipt.
 func (r Rights) ErasureStatus(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
 	s := r.s
-	c := req.Caller.(*access.Caller)
+	c := req.Caller
 	action := c.FirstGranted(policy.ScheduleErase, policy.Erase, policy.Rights)
 	entry, _, err := s.authorizePerson(req, "receipt", action, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}

@@ -7,8 +7,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
 )
@@ -47,7 +47,7 @@ func (s *Service) awaitsLostPeople() bool {
 // checkErasesUnknown returns nil if c may erase id, under which it sees nobody. A lost person's domain is
 // unknown, so that takes a grant for all domains. Nobody is hidden from such a grant, and other callers get the
 // same answer for a hidden person as for an unknown one.
-func (s *Service) checkErasesUnknown(req *api.Request, c *access.Caller, id cloakroom.Pseudonym,
+func (s *Service) checkErasesUnknown(req *api.WriteRequest, c *access.Caller, id cloakroom.Pseudonym,
 	found *store.Subject) error {
 	notFound := s.store.NotFoundError(id)
 	switch {

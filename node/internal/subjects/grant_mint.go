@@ -8,10 +8,10 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/problem"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 )
 
 var errGrantText = problem.Malformed(fmt.Sprintf("a browser grant has room for %d bytes of actor and purpose together, and 4 fewer if it is provisional", access.MaxText))
@@ -19,7 +19,7 @@ var errGrantText = problem.Malformed(fmt.Sprintf("a browser grant has room for %
 // MintGrant returns a browser grant for something that the caller may do itself. It looks
 // nobody up, so its answer does not show who exists.
 func (s *Service) MintGrant(ctx context.Context, req *api.Request, want *api.GrantRequest) (granted api.Granted, err error) {
-	c, entry := req.Caller.(*access.Caller), access.NewEntry(req, string(policy.Delegate))
+	c, entry := req.Caller, req.NewEntry(string(policy.Delegate))
 	entry.Asked = want.Asked
 	defer func() { clear(entry.Subjects) }()
 	g, err := s.authorizeMint(c, &entry, req, want)

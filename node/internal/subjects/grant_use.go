@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/subjects/internal/access"
 )
 
 const (
 	// freshSeconds is how long after minting a Fresh grant reads linearizably. It is longer than a replica's read lease.
 	freshSeconds = 5
 	// maxGrantLife is how many seconds ahead a browser grant may expire. The extra minute allows for a fast clock.
-	maxGrantLife = int64((api.MaxGrantTTL + time.Minute) / time.Second)
+	maxGrantLife = int64((access.MaxGrantTTL + time.Minute) / time.Second)
 	// maxFormBody has room for all values of a person, with some escapes.
 	maxFormBody = cloakroom.MaxSubjectBytes + 32<<10
 )
@@ -64,17 +64,17 @@ func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) 
 }
 
 // CloseGrant wipes the pseudonym in a grant to write.
-func (s *Service) CloseGrant(holder api.Caller) { clear(holder.(*access.Caller).Browser.People[:]) }
+func (s *Service) CloseGrant(holder *access.Caller) { clear(holder.Browser.People[:]) }
 
 // AdmitGrant counts a request against the limit of its grant.
-func (s *Service) AdmitGrant(holder api.Caller) error {
-	g := holder.(*access.Caller).Browser
+func (s *Service) AdmitGrant(holder *access.Caller) error {
+	g := holder.Browser
 	return s.grantLimits.Admit(g.Nonce, g.Kind != access.Read, s.uptime())
 }
 
 // ResolveGranted resolves in the name of a browser grant's minter. The query must list exactly the people of that grant.
 func (s *Service) ResolveGranted(ctx context.Context, req *api.Request, q *api.Query, reply *api.ResolveReply) error {
-	c := req.Caller.(*access.Caller)
+	c := req.Caller
 	switch g := c.Browser; {
 	case g.Kind != access.Read:
 		return notGranted("writing, and reads nothing")
@@ -90,8 +90,8 @@ func (s *Service) ResolveGranted(ctx context.Context, req *api.Request, q *api.Q
 }
 
 // WriteGranted writes the one person that a browser grant covers, in the name of the grant's minter.
-func (s *Service) WriteGranted(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, d *api.Deposit, put bool) (done api.Deposited, err error) {
-	c := req.Caller.(*access.Caller)
+func (s *Service) WriteGranted(ctx context.Context, req *api.WriteRequest, id cloakroom.Pseudonym, d *api.Deposit, put bool) (done api.Deposited, err error) {
+	c := req.Caller
 	g, names := c.Browser, make([][]byte, len(d.Fields))
 	for i := range d.Fields {
 		names[i] = d.Fields[i].Name
@@ -106,7 +106,7 @@ func (s *Service) WriteGranted(ctx context.Context, req *api.Request, id cloakro
 	case d.HasTTL || len(d.TTLs) > 0:
 		err = notGranted("values, and not for their ttl")
 	default:
-		err = applyGrant(c, req, names)
+		err = applyGrant(c, req.Request, names)
 	}
 	if err != nil {
 		return done, err
@@ -126,7 +126,7 @@ func (s *Service) WriteGranted(ctx context.Context, req *api.Request, id cloakro
 
 // createOnce stores the person of a grant that is not provisional. Such a person counts as claimed from the start, so the grant
 // never replaces them. The grant's nonce is the idempotency key, so a browser that has lost the answer can repeat its request.
-func (s *Service) createOnce(ctx context.Context, req *api.Request, g *access.BrowserGrant, id cloakroom.Pseudonym, d *api.Deposit) (api.Deposited, error) {
+func (s *Service) createOnce(ctx context.Context, req *api.WriteRequest, g *access.BrowserGrant, id cloakroom.Pseudonym, d *api.Deposit) (api.Deposited, error) {
 	req.IfAbsent = true
 	req.IdempotencyKey = g.Nonce[:]
 	done, err := s.Put(ctx, req, id, d)

@@ -11,9 +11,9 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
 	"cloakroom/internal/fieldtype"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/node/record"
@@ -31,6 +31,7 @@ func (s *Service) Resolve(ctx context.Context, req *api.Request, q *api.Query, r
 	if err := s.auditRead(ctx, r, q.Asked); err != nil {
 		return err
 	}
+	reply.Withheld = r.withheld
 	reply.OverBudget(q.IDs[len(r.ids):], r.budgetWait)
 	securemem.Do(func() { err = r.decryptPage(r.ids, reply) })
 	return err
@@ -54,6 +55,8 @@ func (s *Service) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 		return err
 	}
 	version = s.store.VersionIn(r.domain, version)
+	reply.Withheld = r.withheld
+	reply.Narrowed = r.narrowed
 	from.listRenewals(reply, s.now())
 	securemem.Do(func() { err = from.decryptSubject(id, version, reply) })
 	return err
@@ -142,8 +145,8 @@ func (s *Service) charge(ctx context.Context, r *read, ids []cloakroom.Pseudonym
 // authorizeRead decides which fields a read may return, without looking at stored data. It audits a refusal.
 func (s *Service) authorizeRead(ctx context.Context, r *read, req *api.Request, q *api.Query,
 	action policy.Action) error {
-	r.caller = req.Caller.(*access.Caller)
-	r.entry = access.NewEntry(req, cmp.Or(r.scope.name, string(action)))
+	r.caller = req.Caller
+	r.entry = req.NewEntry(cmp.Or(r.scope.name, string(action)))
 	err := s.decideRead(r, req, q, action)
 	if s.access.SchemaOutdated(ctx, r.caller.Rules, err) {
 		err = s.reauthorizeRead(ctx, r, req, q, action)
@@ -237,12 +240,12 @@ func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action pol
 		return err
 	}
 	r.form = decision.Form
-	req.Narrowed = decision.Fields != want.Fields || decision.Form == policy.Masked
-	req.Withheld = 0
+	r.narrowed = decision.Fields != want.Fields || decision.Form == policy.Masked
+	r.withheld = 0
 	if decision.Fields != want.Fields {
 		for i, name := range q.Fields {
 			if !decision.Fields.Has(c.Rules.Field(name).Number) {
-				req.Withheld |= 1 << i
+				r.withheld |= 1 << i
 			}
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/command"
 	"cloakroom/internal/dates"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/record"
 )
 
@@ -25,6 +25,9 @@ type read struct {
 	names  []string        // names of fields, for the audit entry
 	form   policy.Form
 	waits  []cloakroom.Index // the writes that must be seen
+
+	withheld uint64 // see [api.SubjectReply.Withheld]
+	narrowed bool   // see [api.SubjectReply.Narrowed]
 
 	budgetWait time.Duration // time until the ids that are over the budget may fit
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/slow"
 	"cloakroom/node/record"
 )

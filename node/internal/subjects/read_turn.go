@@ -8,7 +8,6 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
 )
@@ -105,7 +104,7 @@ func (r *read) awaitTurn(req *api.Request, size api.AnswerSize) error {
 	if err := req.Admission.Await(size); err != nil {
 		return err
 	}
-	r.caller = req.Caller.(*access.Caller)
+	r.caller = req.Caller
 	return nil
 }
 

@@ -11,7 +11,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/receiptkey"
 	"cloakroom/internal/tombstone"
-	"cloakroom/node/internal/subjects/internal/access"
+	"cloakroom/node/internal/access"
 	"cloakroom/securemem/keyring"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/node/internal/subjects/internal/access"
+	"cloakroom/node/internal/access"
 )
 
 // seenBy sums up the reads of one principal for one purpose.

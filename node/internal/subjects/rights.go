@@ -8,23 +8,21 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/flags"
 )
 
-// Rights serves the requests about a person's rights. It implements [api.Rights] and is safe for concurrent use.
+// Rights serves the requests about a person's rights. It is safe for concurrent use.
 type Rights struct{ s *Service }
-
-// RightsOf returns the Rights of a service.
-func RightsOf(s *Service) Rights { return Rights{s} }
 
 // authorize checks that the caller has the action rights. It audits a refusal.
 func (r Rights) authorize(req *api.Request, call string, id cloakroom.Pseudonym) (*access.Caller, gate.Entry, error) {
-	c := req.Caller.(*access.Caller)
-	entry, err := r.s.access.AuthorizeAction(req, c, policy.Rights)
+	c := req.Caller
+	entry := req.NewEntry(string(policy.Rights))
+	err := r.s.access.AuthorizeAction(&entry, c, policy.Rights)
 	entry.Action, entry.Asked, entry.Subjects = call, 1, []cloakroom.Pseudonym{id}
 	return c, entry, err
 }

@@ -9,10 +9,10 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/scan"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/securemem"
@@ -49,6 +49,7 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 	if err := s.gate.Record(ctx, &r.entry, found.IDs, nil); err != nil {
 		return api.Found{}, err
 	}
+	subjects.Withheld = r.withheld
 	if len(q.Fields) > 0 && len(found.IDs) > 0 {
 		securemem.Do(func() { err = r.decryptPage(r.ids, subjects) })
 	}

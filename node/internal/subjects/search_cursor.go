@@ -7,8 +7,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/problem"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/opaque"
 	"cloakroom/node/internal/subjects/internal/scan"
 	"cloakroom/node/internal/subjects/internal/store"

@@ -9,10 +9,10 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/problem"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/phone"
 	"cloakroom/node/internal/search"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
 )

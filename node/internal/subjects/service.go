@@ -6,7 +6,7 @@
 //	erasure.go      authorize → audit → replicate → ledger and barrier → answer
 //
 // A node creates a [Feed] before it opens its cluster, and a Service with [New] once it has the keys.
-// [RightsOf] returns the part of the service that handles reports, restrictions and holds. The node runs
+// [Service.Routes] connects it to package api, and [Rights] handles reports, restrictions and holds. The node runs
 // [Sweeper.Run], [Announcer.Run], [Feed.Poll] and [Service.UpdateIndex] in the background, and calls
 // [Service.Close] after the last request. Service and Rights are safe for concurrent use.
 //
@@ -27,10 +27,10 @@ import (
 	"cloakroom/internal/kdf"
 	"cloakroom/internal/wait"
 	"cloakroom/node/audit"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/audittrail"
 	"cloakroom/node/internal/budget"
 	"cloakroom/node/internal/gate"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/expiry"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/opaque"

@@ -5,15 +5,15 @@ import (
 	"errors"
 
 	"cloakroom"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/store"
 )
 
 // LookUp returns the pseudonym that the person of a source has in a domain. It changes nothing.
 func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Source, domain []byte) (api.Deposited, error) {
-	c := req.Caller.(*access.Caller)
+	c := req.Caller
 	action := policy.Deposit // an upsert would reveal the same pseudonym to a depositor
 	if !c.Grant.Actions.Has(action) {
 		action = policy.Read

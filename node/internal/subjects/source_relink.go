@@ -29,7 +29,7 @@ func (s *Service) relink(ctx context.Context, source *api.Source, handle cloakro
 	case person.Record.IsZero():
 		err = s.putPlaceholder(ctx, &person, &now, source)
 	default:
-		err = s.tieTo(ctx, &tie{req: &api.Request{}, source: source, handle: handle}, &person, &now)
+		err = s.tieTo(ctx, &tie{req: &api.WriteRequest{}, source: source, handle: handle}, &person, &now)
 	}
 	switch {
 	case store.Retryable(err), errors.Is(err, cloakroom.ErrNotFound): // another login was faster, or the sweeper
@@ -92,7 +92,7 @@ func (s *Service) keepTie(ctx context.Context, t *tie, person *store.Subject) er
 // checkNotLinked refuses to tie the source of a lost person to somebody else. A replacement, which a second person has
 // approved, may take it.
 func (s *Service) checkNotLinked(ctx context.Context, t *tie, id cloakroom.Pseudonym) error {
-	if t.req.ReplaceSource {
+	if t.options.Replace {
 		return nil
 	}
 	owner, linked, err := s.store.LinkedPerson(ctx, t.handle)

@@ -9,7 +9,6 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/internal/approval"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
@@ -25,7 +24,7 @@ var (
 // clearForTie removes what would make a tie conflict. It takes the old source of the issuer from the person, and the new source
 // from any other person whom a login has created for it. It checks both people and the approval before it changes either.
 func (s *Service) clearForTie(ctx context.Context, t *tie) error {
-	person, err := s.store.FindLiving(ctx, t.req.Caller.(*access.Caller), nil, t.id)
+	person, err := s.store.FindLiving(ctx, t.req.Caller, nil, t.id)
 	if errors.Is(err, cloakroom.ErrErased) && !person.Record.Erased {
 		return errAwaitsErasure
 	}

@@ -9,7 +9,6 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/internal/approval"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
 )
@@ -31,12 +30,12 @@ var (
 // namedToTake returns the person in TakeFrom, or nil if the request names none. They must have the source and no other,
 // or have lost their sources in an earlier call that was interrupted.
 func (s *Service) namedToTake(ctx context.Context, t *tie, now *store.SourcePath) (*store.Subject, error) {
-	c := t.req.Caller.(*access.Caller)
+	c := t.req.Caller
 	free := !now.Known && !now.AwaitsErasure
-	if free && t.req.TakeFrom == (cloakroom.Pseudonym{}) {
+	if free && t.options.TakeFrom == (cloakroom.Pseudonym{}) {
 		return nil, nil
 	}
-	named, err := s.store.Find(ctx, c.Rules, nil, t.req.TakeFrom)
+	named, err := s.store.Find(ctx, c.Rules, nil, t.options.TakeFrom)
 	if err != nil {
 		return nil, err
 	}

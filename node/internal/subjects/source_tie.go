@@ -14,7 +14,6 @@ import (
 	"cloakroom/node/internal/approval"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
@@ -28,11 +27,12 @@ var (
 
 // tie is the state of one call of [Service.Tie] across its attempts.
 type tie struct {
-	req    *api.Request
-	entry  *gate.Entry
-	id     cloakroom.Pseudonym
-	source *api.Source
-	handle cloakroom.RecordToken
+	req     *api.WriteRequest
+	options api.TieOptions
+	entry   *gate.Entry
+	id      cloakroom.Pseudonym
+	source  *api.Source
+	handle  cloakroom.RecordToken
 
 	version cloakroom.Version // the person's version, as the domain of id sees it
 	bound   bool              // this call has changed the person
@@ -44,14 +44,15 @@ type tie struct {
 
 // Tie makes a source lead to an existing person. It writes to two shards: first a
 // handle of the person, then the forward to it. The tie holds once the forward is
-// there, and a repeated call does whichever step is missing. With req.ReplaceSource,
+// there, and a repeated call does whichever step is missing. With options.Replace,
 // the source takes the place of the person's old one.
-func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, source *api.Source) (api.Deposited, error) {
+func (s *Service) Tie(ctx context.Context, req *api.WriteRequest, id cloakroom.Pseudonym, source *api.Source,
+	options api.TieOptions) (api.Deposited, error) {
 	call, action := "tie", policy.Update
-	if req.ReplaceSource {
+	if options.Replace {
 		call, action = "replace-source", policy.Rights
 	}
-	entry, _, err := s.authorizePerson(req, call, action, source)
+	entry, _, err := s.authorizePerson(req.Request, call, action, source)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
 	if err != nil {
@@ -60,7 +61,7 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return api.Deposited{}, err
 	}
-	t := &tie{req: req, entry: &entry, id: id, source: source, handle: s.store.HandleOf(source)}
+	t := &tie{req: req, options: options, entry: &entry, id: id, source: source, handle: s.store.HandleOf(source)}
 	err = s.tieOnce(ctx, t)
 	for try := 0; try < store.MaxRetries && store.Retryable(err); try++ {
 		err = s.tieOnce(ctx, t)
@@ -68,7 +69,7 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	if err != nil && t.bound && (store.Retryable(err) || ctx.Err() != nil || problem.Temporary(err)) {
 		err = fmt.Errorf("%w: the tie is half done: %v", cloakroom.ErrOutcomeUnknown, err)
 	}
-	if err == nil && req.ReplaceSource {
+	if err == nil && options.Replace {
 		s.spendApproval(ctx, t.action)
 	}
 	defer clear(t.owners)
@@ -82,12 +83,12 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 }
 
 func (s *Service) tieOnce(ctx context.Context, t *tie) error {
-	if t.req.ReplaceSource {
+	if t.options.Replace {
 		if err := s.clearForTie(ctx, t); err != nil {
 			return err
 		}
 	}
-	person, err := s.store.FindLiving(ctx, t.req.Caller.(*access.Caller), nil, t.id)
+	person, err := s.store.FindLiving(ctx, t.req.Caller, nil, t.id)
 	if err != nil {
 		return err
 	}

@@ -8,10 +8,10 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
@@ -45,7 +45,7 @@ func (r Rights) TieBatch(ctx context.Context, req *api.Request, batch *api.Check
 		return nil, err
 	}
 	tied := make([]bool, len(batch.People))
-	ties, err := s.planTies(ctx, req.Caller.(*access.Caller), &entry, batch, tied)
+	ties, err := s.planTies(ctx, req.Caller, &entry, batch, tied)
 	if err == nil {
 		s.proposeTies(ctx, ties, tied)
 		s.keepTies(ctx, ties, batch, tied)

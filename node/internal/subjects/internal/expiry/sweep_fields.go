@@ -8,7 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
-	"cloakroom/node/internal/subjects/internal/access"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/subjects/internal/store"
 )
 

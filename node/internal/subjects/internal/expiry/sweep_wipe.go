@@ -6,7 +6,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/node/audit"
-	"cloakroom/node/internal/subjects/internal/access"
+	"cloakroom/node/internal/access"
 )
 
 // wipeBatch is a list of commands, with the fields whose values each command wipes.

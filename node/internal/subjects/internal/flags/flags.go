@@ -16,7 +16,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
-	"cloakroom/node/internal/subjects/internal/access"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/node/record"
 )

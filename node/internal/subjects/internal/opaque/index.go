@@ -26,7 +26,7 @@ var errIndex = problem.Malformed("header Cloakroom-Index is not one that this cl
 
 // SetReplyIndex sets the Cloakroom-Index of the reply to at, which has one entry for each shard that was
 // written. It sorts at in place.
-func (o Codec) SetReplyIndex(req *api.Request, at []cloakroom.Index) {
+func (o Codec) SetReplyIndex(req *api.WriteRequest, at []cloakroom.Index) {
 	if len(at) > 0 {
 		slices.SortFunc(at, func(a, b cloakroom.Index) int { return int(a.Shard) - int(b.Shard) })
 		req.ReplyIndex = o.EncryptIndex(req.ReplyIndex[:0], at)

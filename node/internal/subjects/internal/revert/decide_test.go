@@ -12,8 +12,8 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/audittrail"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/store"
 )
 

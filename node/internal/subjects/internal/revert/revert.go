@@ -26,7 +26,7 @@ import (
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/audit"
-	"cloakroom/node/internal/subjects/internal/access"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/node/internal/subjects/internal/write"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"cloakroom"
-	"cloakroom/node/internal/subjects/internal/access"
+	"cloakroom/node/internal/access"
 )
 
 // Nodes of different versions must be able to search together. A reply consists of the request's parts.

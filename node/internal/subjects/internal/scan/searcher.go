@@ -15,8 +15,8 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/search"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
 )

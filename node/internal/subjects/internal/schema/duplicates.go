@@ -12,7 +12,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
-	"cloakroom/node/internal/subjects/internal/access"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/subjects/internal/store"
 )
 

@@ -19,11 +19,11 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/approval"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/scan"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/securemem/keyring"
@@ -48,10 +48,10 @@ type Manager struct {
 
 // Get returns every field ever declared.
 func (s *Manager) Get(ctx context.Context, req *api.Request) ([]byte, error) {
-	if err := s.Access.Permit(ctx, req, policy.SchemaRead); err != nil {
+	if err := s.Access.Permit(ctx, req.NewEntry(string(policy.SchemaRead)), req.Caller, policy.SchemaRead); err != nil {
 		return nil, err
 	}
-	return schemaText(req.Caller.(*access.Caller).Rules.View.Schema)
+	return schemaText(req.Caller.Rules.View.Schema)
 }
 
 // Set replaces the list of live fields. Omitted fields are retired: they take no more values, but are
@@ -61,9 +61,9 @@ func (s *Manager) Get(ctx context.Context, req *api.Request) ([]byte, error) {
 // the old schema afterwards. [cloakroom.ErrOutcomeUnknown] means that the schema may be in force, but may
 // not be known everywhere yet.
 func (s *Manager) Set(ctx context.Context, req *api.Request, body []byte) ([]byte, error) {
-	c := req.Caller.(*access.Caller)
-	entry, err := s.Access.AuthorizeAction(req, c, policy.SchemaWrite)
-	if err != nil {
+	c := req.Caller
+	entry := req.NewEntry(string(policy.SchemaWrite))
+	if err := s.Access.AuthorizeAction(&entry, c, policy.SchemaWrite); err != nil {
 		return nil, err
 	}
 	change, err := s.parse(ctx, body)

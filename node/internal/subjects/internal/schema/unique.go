@@ -7,9 +7,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/search"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/securemem"
 )

@@ -94,7 +94,7 @@ func (q *Queue) Run(ctx context.Context, req *api.Request, n int, derive func(i 
 		defer cancel()
 	}
 	// Buffers come in powers of two, and strings with escapes take a second one.
-	j := &job{principal: req.Caller.Name(), left: n, bytes: max(2*len(req.Body), minRequestBytes), turn: make(chan struct{}, 1)}
+	j := &job{principal: req.Caller.Principal, left: n, bytes: max(2*len(req.Body), minRequestBytes), turn: make(chan struct{}, 1)}
 	if !q.add(j) {
 		return errFull
 	}

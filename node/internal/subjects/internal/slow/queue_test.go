@@ -12,12 +12,11 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/problem"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 )
 
-type principal string
-
-func (p principal) Name() string { return string(p) }
+func principal(name string) *access.Caller { return &access.Caller{Principal: name} }
 
 type goneClient struct{}
 
@@ -37,7 +36,7 @@ func (q *testQueue) start(ctx context.Context, req *api.Request, n int) <-chan e
 	q.requests.Go(func() {
 		result <- q.Run(ctx, req, n, func(int) {
 			q.mu.Lock()
-			q.order.WriteString(req.Caller.Name())
+			q.order.WriteString(req.Caller.Principal)
 			q.mu.Unlock()
 			<-time.After(100 * time.Millisecond)
 		})

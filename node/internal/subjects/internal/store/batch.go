@@ -9,7 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/internal/dates"
-	"cloakroom/node/internal/subjects/internal/access"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/record"
 )
 

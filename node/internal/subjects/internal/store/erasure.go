@@ -10,7 +10,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/internal/subjects/internal/access"
+	"cloakroom/node/internal/access"
 )
 
 // ConfirmErasure adds to the ledger an erasure that a shard applied at the given index. It also waits until

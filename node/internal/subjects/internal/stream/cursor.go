@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 
 	"cloakroom/internal/problem"
-	"cloakroom/node/internal/subjects/internal/access"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/subjects/internal/opaque"
 )
 

@@ -13,11 +13,11 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/wait"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/events"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/opaque"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
@@ -73,9 +73,9 @@ type stream struct {
 
 // Open opens a stream of changes in the domains of the caller's grant.
 func (s *Server) Open(ctx context.Context, req *api.Request, cursor []byte) (api.EventStream, error) {
-	c := req.Caller.(*access.Caller)
-	entry, err := s.Access.AuthorizeAction(req, c, policy.Events)
-	if err != nil {
+	c := req.Caller
+	entry := req.NewEntry(string(policy.Events))
+	if err := s.Access.AuthorizeAction(&entry, c, policy.Events); err != nil {
 		return nil, err
 	}
 	e := &stream{

@@ -7,7 +7,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
-	"cloakroom/node/internal/subjects/internal/access"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/subjects/internal/expiry"
 	"cloakroom/node/record"
 )
@@ -19,7 +19,7 @@ const renewTimeout = 2 * time.Second
 // The login succeeds even if this fails, and the next login tries again.
 func (w *write) renew(ctx context.Context) {
 	p := w.person
-	if p == nil || !p.now.Lives || w.req.IfAbsent {
+	if p == nil || !p.now.Lives || w.IfAbsent {
 		return
 	}
 	c, err := w.renewal()

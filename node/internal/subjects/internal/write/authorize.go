@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/securemem"
 )
 
@@ -73,7 +73,7 @@ func (w *write) authorizeItems() error {
 // purpose covers, as in a read, so a caller who sends a person back loses no value that it has not seen.
 func (w *write) replacedFields(granted policy.Fields, purpose policy.Purpose) policy.Fields {
 	switch {
-	case w.req.KeepOmitted:
+	case w.KeepOmitted:
 		return policy.Fields{}
 	case w.caller.Browser != nil: // a sign-up form has an input for each of its fields, and omits the empty ones
 		return granted

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/record"
 )
 
@@ -53,7 +53,7 @@ func (w *write) derive(ctx context.Context) error {
 		return nil
 	}
 	defer clear(keys)
-	if err := w.Slow.Run(ctx, w.req, len(keys), func(k int) { w.Records.DeriveSlow(&keys[k]) }); err != nil {
+	if err := w.Slow.Run(ctx, w.req.Request, len(keys), func(k int) { w.Records.DeriveSlow(&keys[k]) }); err != nil {
 		return err
 	}
 	defer clear(w.slowKeys) // wipes the old list, which the next line replaces

@@ -99,7 +99,7 @@ func (w *write) draft(i int, now time.Time) {
 		end = w.draftPatch(item, d, now)
 	case w.person != nil:
 		w.person.draft(c)
-	case w.Creates && !item.HasID, w.req.IfAbsent, w.caller.AddsOnly:
+	case w.Creates && !item.HasID, w.IfAbsent, w.caller.AddsOnly:
 		c.Flags = command.CreateOnly
 	default:
 		w.draftSecondary(i)

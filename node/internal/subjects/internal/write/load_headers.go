@@ -27,7 +27,7 @@ func (w *write) replaces(i int) bool {
 	if w.person != nil {
 		return w.person.Known && !w.person.now.Lives
 	}
-	return w.items[i].HasID && !w.req.IfAbsent && w.pending(i)
+	return w.items[i].HasID && !w.IfAbsent && w.pending(i)
 }
 
 // readOldHeaders reads the headers of the values that a write replaces, which say when they were collected. It also

@@ -9,9 +9,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/securemem"
 )
 
@@ -35,7 +35,7 @@ const (
 // idempotency derives the tag and the keys for ids and versions from the request's Idempotency-Key. fixed identifies
 // the subject that the request names outside its body, if any, so that one body gives different versions for different
 // subjects.
-func (wr *Writer) idempotency(req *api.Request, c *access.Caller, action policy.Action,
+func (wr *Writer) idempotency(req *api.WriteRequest, c *access.Caller, action policy.Action,
 	fixed cloakroom.Pseudonym) idempotency {
 	if len(req.IdempotencyKey) == 0 {
 		return idempotency{}
@@ -135,9 +135,9 @@ func (v *deriver) sum(h hash.Hash, i int) []byte {
 
 // ErasureVersion returns the new version that the erasure of id carries, and the tag that identifies the request's
 // Idempotency-Key. Both are derived from that key, so a retry gets the same ones. Without a key, the version is random.
-func (wr *Writer) ErasureVersion(req *api.Request,
+func (wr *Writer) ErasureVersion(req *api.WriteRequest,
 	id cloakroom.Pseudonym) (version cloakroom.Version, tag command.KeyTag, err error) {
-	key := wr.idempotency(req, req.Caller.(*access.Caller), "", id)
+	key := wr.idempotency(req, req.Caller, "", id)
 	if !key.given {
 		_, err = io.ReadFull(wr.Random, version[:])
 		return version, key.tag, err

@@ -43,7 +43,7 @@ func (w *write) onlyCreates(item *api.Deposit) bool {
 	if w.person != nil {
 		return !w.person.Known
 	}
-	return !item.HasID || w.req.IfAbsent || w.caller.AddsOnly
+	return !item.HasID || w.IfAbsent || w.caller.AddsOnly
 }
 
 // effect returns the live fields whose stored values item i leaves alone, and the bytes

@@ -54,10 +54,7 @@ func (w *write) removeMoved(ctx context.Context) error {
 	if len(items[0].Fields) == 0 {
 		return nil
 	}
-	req := *w.req
-	req.HasIfMatch = false
-	req.IdempotencyKey = nil
-	req.ReplyIndex = nil
+	req := api.WriteRequest{Request: w.req.Request, Drawn: w.req.Drawn}
 	timeout := uniqueTimeout
 	if deadline, limited := ctx.Deadline(); limited {
 		timeout = max(timeout, time.Until(deadline)) // on slow disks it may need the rest of the request's time

@@ -194,7 +194,7 @@ func (w *write) setResult(pos int, c *command.Command, result command.Result) {
 		if c.Kind == command.Bind { // the first write has stored its pseudonym, so its body would need no bind
 			d.repeat = noRepeat
 		}
-	case w.req.IfAbsent && w.items[pos].HasID && idTaken:
+	case w.IfAbsent && w.items[pos].HasID && idTaken:
 		out.Err = cloakroom.ErrVersion
 	case result.Code == command.IsSecondary, result.Code == command.NotFound && c.Flags&command.ReplaceOnly != 0:
 		out.Err = store.ErrChanged
@@ -211,12 +211,12 @@ func (w *write) outOfBounds(pos int, result command.Result) error {
 		return nil
 	}
 	foreign := !w.caller.Grant.Domains.Has(result.Domain)
-	conditional := w.req.HasIfMatch || w.req.IfAbsent
+	conditional := w.req.HasIfMatch || w.IfAbsent
 	visiblyErased := !foreign && result.Code == command.Erased
 	switch {
 	case foreign && conditional:
 		return cloakroom.ErrVersion
-	case w.caller.AddsOnly && !visiblyErased && !w.req.IfAbsent:
+	case w.caller.AddsOnly && !visiblyErased && !w.IfAbsent:
 		return errAddsOnlyTaken
 	case foreign:
 		return cloakroom.ErrConflict

@@ -7,9 +7,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/search"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/node/internal/unique"
 	"cloakroom/securemem"

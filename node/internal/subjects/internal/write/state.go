@@ -7,10 +7,10 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/internal/drawn"
 	"cloakroom/internal/wait"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
@@ -20,7 +20,7 @@ import (
 type write struct {
 	*Writer
 	*Operation
-	req    *api.Request
+	req    *api.WriteRequest
 	caller *access.Caller
 	rules  *access.Rules
 	entry  gate.Entry
@@ -60,15 +60,15 @@ type write struct {
 	at     []cloakroom.Index // the log index of the write in each of its shards
 }
 
-func (wr *Writer) begin(req *api.Request, op *Operation, items []api.Deposit, results []api.Deposited) *write {
-	c := req.Caller.(*access.Caller)
+func (wr *Writer) begin(req *api.WriteRequest, op *Operation, items []api.Deposit, results []api.Deposited) *write {
+	c := req.Caller
 	w := &write{
 		Writer:    wr,
 		Operation: op,
 		req:       req,
 		caller:    c,
 		rules:     c.Rules,
-		entry:     access.NewEntry(req, string(op.Action)),
+		entry:     req.NewEntry(string(op.Action)),
 		items:     items,
 		results:   results,
 		space:     wr.workspaces.get(),

@@ -99,7 +99,7 @@ func (w *write) readPersonState(ctx context.Context, how store.ReadOptions) (err
 		p.now, err = w.Store.StateOf(ctx, store.Linearizable, &p.SourcePath, fields...)
 	}
 	isLost := !p.now.Lives && (p.returns || p.now.IsPlaceholder)
-	if err == nil && isLost && !w.req.Fill {
+	if err == nil && isLost && !w.Fill {
 		return w.keepCleared(fields)
 	}
 	return err
@@ -148,14 +148,14 @@ func (w *write) answerKnown() bool {
 		return false
 	}
 	for j := range w.items[0].Fields {
-		if w.req.Fill && w.stores(0, j) {
+		if w.Fill && w.stores(0, j) {
 			return false
 		}
 	}
 	d := &w.drafts[0]
 	w.results[0] = api.Deposited{ID: p.callerID, Version: p.now.Version, Created: d.wroteLast}
 	identical := d.wroteLast && p.now.Version == d.command.Version
-	if w.req.IfAbsent && !identical {
+	if w.IfAbsent && !identical {
 		w.results[0].Err = cloakroom.ErrVersion
 	}
 	if d.wroteLast && !identical {

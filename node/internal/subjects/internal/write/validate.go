@@ -7,8 +7,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/fieldtype"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/opaque"
 	"cloakroom/node/internal/subjects/internal/slow"
 	"cloakroom/node/record"
@@ -144,7 +144,7 @@ func (w *write) checkValue(item *api.Deposit, f *access.Field, v *api.FieldValue
 
 // mayOverwrite reports whether the request lets an item replace stored values, whether there are any or not.
 func (w *write) mayOverwrite(item *api.Deposit) bool {
-	if w.req.IfAbsent || w.KeepValues {
+	if w.IfAbsent || w.KeepValues {
 		return false
 	}
 	return item.HasID || w.Source != nil

@@ -27,10 +27,10 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/internal/wait"
+	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
-	"cloakroom/node/internal/subjects/internal/access"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/scan"
 	"cloakroom/node/internal/subjects/internal/slow"
@@ -68,8 +68,12 @@ type Operation struct {
 	Creates bool          // an item without an id may not replace a subject
 	Receipt bool          // the caller gets a receipt for the fields that a patch removes
 
+	IfAbsent    bool // an item whose subject exists is refused with [cloakroom.ErrVersion]
+	KeepOmitted bool // a put keeps the fields that its item omits
+
 	Source     *api.Source // names the subject of an upsert
 	KeepValues bool        // an upsert adds only the fields that the subject lacks
+	Fill       bool        // with KeepValues: it does so even if the subject has a pseudonym in the domain
 
 	moved bool // the patch removes values that another subject has now, so it is no erasure
 
@@ -81,7 +85,7 @@ type Operation struct {
 
 // Write stores the items and fills results, which must have the same length. The items point into the guarded
 // request body. The write does not copy their values.
-func (wr *Writer) Write(ctx context.Context, req *api.Request, op *Operation, items []api.Deposit,
+func (wr *Writer) Write(ctx context.Context, req *api.WriteRequest, op *Operation, items []api.Deposit,
 	results []api.Deposited) error {
 	w := wr.begin(req, op, items, results)
 	defer w.end()

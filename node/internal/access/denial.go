@@ -22,7 +22,7 @@ func (r *Rules) explain(entry *gate.Entry, why error) error {
 	if p == nil || errors.As(why, &explained) || !errors.Is(why, cloakroom.ErrDenied) && !errors.Is(why, cloakroom.ErrPurpose) {
 		return why
 	}
-	if entry.Target == targetBrowser { // a browser learns nothing about the minter's grant
+	if entry.Target == TargetBrowser { // a browser learns nothing about the minter's grant
 		return cloakroom.Because(why, "the browser grant does not cover this, or its minter no longer may")
 	}
 	if detail := r.lacks(p, entry.Needs(), entry.Denial); detail != "" {

@@ -8,7 +8,6 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/signin"
-	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/record"
@@ -48,7 +47,7 @@ func compile(view *directory.View) *Rules {
 		if f.Retired {
 			f.Name = retiredName(view.Schema, &f.Field)
 		}
-		f.QuotedName = api.AppendName(nil, []byte(f.Name))
+		f.QuotedName = []byte(`"` + f.Name + `":`) // a name needs no escapes
 		f.RecordType = f.Type
 		if f.Lines {
 			f.RecordType = record.Lines

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/node/internal/api"
+	"cloakroom/node/internal/bearer"
 	"cloakroom/node/internal/policy"
 	"cloakroom/securemem"
 	"cloakroom/securemem/securememtest"
@@ -36,7 +36,7 @@ func TestTheGoldenBrowserGrantStillDecrypts(t *testing.T) {
 		t.Errorf("the sample is sealed as %s", sampleGrant.Encrypt(cipher))
 	}
 	longest := BrowserGrant{Actor: bytes.Repeat([]byte("x"), MaxText)}
-	if n := len(longest.Encrypt(cipher)); n > api.MaxTokenBytes {
+	if n := len(longest.Encrypt(cipher)); n > bearer.MaxTokenBytes {
 		t.Errorf("the longest grant has %d bytes", n)
 	}
 }
@@ -68,7 +68,7 @@ func TestGrantLimiterBoundsItsMemoryButKeepsLimitingAnActiveGrant(t *testing.T) 
 		if err := l.Admit([16]byte{byte(i), byte(i >> 8), byte(i >> 16)}, false, time.Hour); err != nil {
 			t.Fatal(err)
 		}
-		if i%(maxLimited/2) == 0 && l.Admit([16]byte{15: 1}, true, time.Hour+api.MaxGrantTTL) == nil {
+		if i%(maxLimited/2) == 0 && l.Admit([16]byte{15: 1}, true, time.Hour+MaxGrantTTL) == nil {
 			t.Fatal("a grant that keeps trying gets new attempts")
 		}
 	}

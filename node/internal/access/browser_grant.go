@@ -7,13 +7,17 @@ import (
 	"crypto/subtle"
 	"encoding/base64"
 	"encoding/binary"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/internal/api"
+	"cloakroom/node/internal/bearer"
 	"cloakroom/node/internal/policy"
 	"cloakroom/securemem"
 )
+
+// MaxGrantTTL is the longest lifetime of a browser grant.
+const MaxGrantTTL = 10 * time.Minute
 
 // BrowserGrant is what a browser may do in the name of a principal. No node stores it. Its text
 // is Prefix and the base64url of a nonce and this, under XChaCha20-Poly1305:
@@ -63,7 +67,7 @@ const (
 	Prefix      = "ckg1_"
 	headerBytes = 71
 	// MaxText is the room for purpose and actor in the longest bearer token.
-	MaxText = (api.MaxTokenBytes-len(Prefix))*3/4 - securemem.NonceXBytes - securemem.TagBytes - headerBytes
+	MaxText = (bearer.MaxTokenBytes-len(Prefix))*3/4 - securemem.NonceXBytes - securemem.TagBytes - headerBytes
 )
 
 func (g *GrantHeader) Expires() int64 { return g.Minted + int64(g.Seconds) }
@@ -104,7 +108,7 @@ func (g *BrowserGrant) Encrypt(cipher *securemem.AEAD) []byte {
 		b = be.AppendUint32(b, g.Provisional)
 	}
 	b = cipher.Seal(b[:start], b[:start], b[start:], []byte(Prefix))
-	return base64.RawURLEncoding.AppendEncode(append(make([]byte, 0, api.MaxTokenBytes), Prefix...), b)
+	return base64.RawURLEncoding.AppendEncode(append(make([]byte, 0, bearer.MaxTokenBytes), Prefix...), b)
 }
 
 var grantEncoding = base64.RawURLEncoding.Strict()

@@ -8,7 +8,6 @@ import (
 	"golang.org/x/time/rate"
 
 	"cloakroom"
-	"cloakroom/node/internal/api"
 )
 
 // A node admits a burst of requests for each browser grant, and then one in each interval. writeInterval is
@@ -38,7 +37,7 @@ func (l *BrowserGrantLimiter) Admit(grant [16]byte, cmd bool, now time.Duration)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.newer == nil || len(l.newer) >= maxLimited || now-l.begun > api.MaxGrantTTL {
+	if l.newer == nil || len(l.newer) >= maxLimited || now-l.begun > MaxGrantTTL {
 		l.old = l.newer
 		l.newer = map[[16]byte]*rate.Limiter{}
 		l.begun = now

@@ -41,9 +41,6 @@ func (c *Caller) Under(r *Rules) (*Caller, bool) {
 	return updated, known
 }
 
-// Name returns the principal's name.
-func (c *Caller) Name() string { return c.Principal }
-
 // grantOf compiles a grant. A purpose that no field declares any more becomes unusedPurpose. Dropping it could
 // leave an empty set, which allows every purpose.
 func (r *Rules) grantOf(g *directory.Grant, purposes map[string]int) policy.Grant {

@@ -5,7 +5,7 @@ import (
 
 	"cloakroom/internal/actions"
 	"cloakroom/internal/problem"
-	"cloakroom/node/internal/api"
+	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
 )
 
@@ -18,9 +18,7 @@ type TokenInfo struct {
 }
 
 // LookUpToken describes the caller's token. That needs no action, and is audited.
-func (a *Control) LookUpToken(ctx context.Context, req *api.Request) (TokenInfo, error) {
-	c := req.Caller.(*Caller)
-	entry := NewEntry(req, "token-lookup")
+func (a *Control) LookUpToken(ctx context.Context, entry gate.Entry, c *Caller) (TokenInfo, error) {
 	if err := a.CheckView(c.Rules, 0); err != nil {
 		return TokenInfo{}, a.Refuse(entry, err)
 	}

@@ -1,8 +1,8 @@
 // Package access authenticates callers, and compiles the directory into the rules that requests are checked against.
 //
 // [Control.Authenticate] turns a bearer token into a [Caller], which carries the [Rules] of one view of the
-// directory. A handler starts an audit entry with [NewEntry], checks the request with [Caller.Authorize] and
-// [Control.CheckView], and ends a refused request with [Control.Refuse]. The package never reads a subject.
+// directory. A handler checks a request with [Caller.Authorize] and [Control.CheckView], and ends a refused
+// request with [Control.Refuse]. The package never reads a subject.
 package access
 
 import (
@@ -14,7 +14,6 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/bearer"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/workload"
@@ -59,7 +58,7 @@ var errGrantOnAPI = cloakroom.Because(cloakroom.ErrUnauthenticated, "a browser g
 
 // Authenticate returns the live principal that owns a bearer token. Unknown, suspended and revoked
 // tokens get the same error. from names the sender, for the limit on bad JWTs.
-func (a *Control) Authenticate(token []byte, from string) (api.Caller, error) {
+func (a *Control) Authenticate(token []byte, from string) (*Caller, error) {
 	r := a.Rules()
 	sum := securemem.SHA256(token)
 	if c := a.credentials.get(&sum).callerUnder(r); c != nil && !a.hasEnded(c) {
@@ -80,7 +79,7 @@ func (a *Control) Authenticate(token []byte, from string) (api.Caller, error) {
 // verify checks a token without the cache. The result has a caller under r. A static token comes first, because
 // it may look like a JWT.
 func (a *Control) verify(r *Rules, token []byte, sum [sha256.Size]byte, from string) (*verified, error) {
-	if len(token) > 0 && len(token) <= api.MaxTokenBytes {
+	if len(token) > 0 && len(token) <= bearer.MaxTokenBytes {
 		if credential := a.CredentialOf(sum); r.Callers[credential] != nil {
 			return &verified{sum: sum, credential: credential}, nil
 		}
