@@ -76,8 +76,8 @@ func (c *lossChecks) checkAdvice(status *health.Cluster, report health.Report) {
 			voters := votingMembers(status, shard)
 			stopped := slices.ContainsFunc(status.Losses, func(l sysapi.Loss) bool { return l.Stopped && l.Shard == shard.Shard })
 			exempt := c.backups != nil && stopped || f.Is(healthcode.AwaitsBackup)
-			if removes && !shard.Majority && !exempt && slices.Contains(voters, f.Node) {
-				c.failOnce("shard %d needs %s, and health says: %s", shard.Shard, f.Node, f)
+			if removes && !shard.Majority && !exempt && canVote(shard, f.Node) {
+				c.failOnce("shard %d needs %s, and health says: %s\nthe shard: %+v", shard.Shard, f.Node, f, shard)
 			}
 			if wipes && len(status.Nodes) >= 3 && len(voters) < 3 {
 				c.failOnce("shard %d has voters only on %v, and health says: %s", shard.Shard, voters, f)
@@ -109,6 +109,13 @@ func votingMembers(status *health.Cluster, shard sysapi.ShardStatus) (names []st
 		}
 	}
 	return names
+}
+
+// canVote reports whether a node has a vote in a shard, or would have one if it ran. A replica whose log is lost never votes again.
+func canVote(shard sysapi.ShardStatus, name string) bool {
+	return slices.ContainsFunc(shard.Members, func(replica sysapi.MemberStatus) bool {
+		return replica.Node == name && replica.State != "preparing" && !replica.Lost
+	})
 }
 
 // failOnce reports the first fault of its kind, and lets the run go on.
