@@ -32,8 +32,15 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 			return api.Arranged{}, err
 		}
 	}
-	if err := s.fetchGranted(ctx, r, req, q, policy.Resolve, a.IDs); err != nil {
+	if err := s.authorizeRead(ctx, r, req, q, policy.Resolve); err != nil {
 		return api.Arranged{}, err
+	}
+	ids, err := s.chargeRead(ctx, r, a.IDs)
+	if err != nil {
+		return api.Arranged{}, err
+	}
+	if err := s.fetchPeople(ctx, r, req, ids); err != nil {
+		return api.Arranged{}, s.access.Refuse(r.entry, err)
 	}
 	query, err := s.searcher.NewQuery(ctx, r.fields[0].SearchField(true), 0)
 	if err != nil {

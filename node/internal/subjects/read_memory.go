@@ -10,6 +10,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/internal/dates"
 	"cloakroom/node/internal/access"
+	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
 	"cloakroom/node/record"
@@ -19,6 +20,8 @@ import (
 // value. It is reused, so that a read allocates nothing per pseudonym.
 type read struct {
 	scope  readScope
+	query  *api.Query
+	action policy.Action
 	caller *access.Caller
 	entry  gate.Entry
 	fields []*access.Field // the fields that were requested and are granted
@@ -51,7 +54,8 @@ type read struct {
 	shown    []cloakroom.Pseudonym // the people in the reply, for the audit entry
 	hits     []cloakroom.Pseudonym // the memory for the page of a search
 
-	lapsed bool // a value that was fetched has expired
+	derivations int  // rounds of key derivation so far
+	lapsed      bool // a value that was fetched has expired
 
 	second           *read // follow-up read for the ids that have none of the fields
 	secondaryTargets *read // follow-up read for the subjects to which secondary pseudonyms point
@@ -115,9 +119,11 @@ func (p *reads) get() *read {
 // put wipes the pseudonyms and keys that r owns, and returns r to the pool.
 func (p *reads) put(r *read) {
 	r.scope = readScope{}
+	r.query = nil
 	r.caller = nil
 	r.entry = gate.Entry{}
 	r.confirmTime = 0
+	r.records.Limit = 0
 	for _, b := range []*read{r.second, r.secondaryTargets, r.confirmation} {
 		b.caller = nil
 		b.waits = nil

@@ -39,40 +39,34 @@ func checkSlowCount(fields []*access.Field, people int) error {
 	return nil
 }
 
-// deriveKeys derives the keys of the slow values that r has fetched. An erasure or a revocation can take effect
-// during that slow step. So it then moves the caller to the newest rules, and authorizes and fetches again.
-func (s *Service) deriveKeys(ctx context.Context, r *read, req *api.Request, authorize, fetch func() error) error {
+// deriveKeys derives the keys that r lacks for the slow values that it has fetched. If there were any, it moves the
+// caller to the newest rules, and returns errWaited.
+func (s *Service) deriveKeys(ctx context.Context, r *read, req *api.Request) error {
 	if !slices.ContainsFunc(r.fields, func(f *access.Field) bool { return f.Slow }) {
 		return nil
 	}
-	for round := 0; ; round++ {
-		keys, err := s.missingKeys(r)
-		switch {
-		case err != nil || len(keys) == 0:
-			return err
-		case round == maxDerivations:
-			return errSlowChanges
-		}
-		err = s.slow.Run(ctx, req, len(keys), func(i int) { s.records.DeriveSlow(&keys[i]) })
-		// Reserve the space for all rounds. If append had to move the keys, their old copy would not be wiped.
-		r.slowKeys = slices.Grow(r.slowKeys, maxDerivations*cloakroom.MaxSlowValues-len(r.slowKeys))
-		r.slowKeys = append(r.slowKeys, keys...)
-		clear(keys)
-		if err != nil {
-			return err
-		}
-		current, known := r.caller.Under(s.access.Rules())
-		if !known {
-			return cloakroom.ErrUnauthenticated
-		}
-		r.caller = current
-		if err := authorize(); err != nil {
-			return err
-		}
-		if err := fetch(); err != nil {
-			return err
-		}
+	keys, err := s.missingKeys(r)
+	if err != nil || len(keys) == 0 {
+		return err
 	}
+	if r.derivations == maxDerivations {
+		return errSlowChanges
+	}
+	r.derivations++
+	err = s.slow.Run(ctx, req, len(keys), func(i int) { s.records.DeriveSlow(&keys[i]) })
+	// Reserve the space for all rounds. If append had to move the keys, their old copy would not be wiped.
+	r.slowKeys = slices.Grow(r.slowKeys, maxDerivations*cloakroom.MaxSlowValues-len(r.slowKeys))
+	r.slowKeys = append(r.slowKeys, keys...)
+	clear(keys)
+	if err != nil {
+		return err
+	}
+	current, known := r.caller.Under(s.access.Rules())
+	if !known {
+		return cloakroom.ErrUnauthenticated
+	}
+	r.caller = current
+	return errWaited
 }
 
 // missingKeys returns a key, with only its header, for each fetched slow value that r has no key for. A person with

@@ -2,7 +2,6 @@ package subjects
 
 import (
 	"bytes"
-	"errors"
 	"sync"
 
 	"cloakroom"
@@ -14,9 +13,6 @@ import (
 
 // firstFetchBytes bounds the records that a read copies before it knows its size. Any one record fits.
 const firstFetchBytes = 128 << 10
-
-// errCut says that a fetch has stopped at the limit of its records. It never leaves fetchInTurn.
-var errCut = errors.New("the records exceed the limit of the fetch")
 
 // largeBufferBytes is more than the buffer of a first fetch grows to.
 const largeBufferBytes = 2 * firstFetchBytes
@@ -45,44 +41,56 @@ func (p *recordBuffers) put(buf []byte) {
 	}
 }
 
-// fetchInTurn calls fetch, and sizes the answer by the records. If an answer of that size must wait for its turn, the
-// read drops the records meanwhile. It then calls authorize and fetch again, because a revocation or an erasure may
-// have taken effect. Neither function may charge or audit.
-func (r *read) fetchInTurn(req *api.Request, authorize, fetch func() error) error {
+// beginFetch prepares the loop that fetches a read's records. It limits their size until the read is admitted.
+func (r *read) beginFetch(req *api.Request) {
+	r.derivations = 0
 	if req.Admission == nil {
-		return fetch()
+		return
 	}
 	if r.records.Buf == nil {
 		r.records.Buf = r.buffers.get(0)
 	}
 	r.records.Limit = firstFetchBytes
-	defer func() { r.records.Limit = 0 }()
-	for { // each round doubles the limit, or waits within the deadline
-		r.second.records.Reset()
-		r.secondaryTargets.records.Reset()
-		r.confirmation.records.Reset()
-		err := fetch()
-		cut := errors.Is(err, errCut)
-		if err != nil && !cut {
+	r.resetFollowUps()
+}
+
+// admit sizes the answer by the fetched records. If an answer of that size must wait for its turn, it drops the
+// records, waits, and returns errWaited. Otherwise it returns errCut if the fetch was cut off at its limit.
+func (r *read) admit(req *api.Request, cut bool) error {
+	if r.records.Limit == 0 { // the read is admitted already, or takes no turns
+		return nil
+	}
+	size := r.answerSize()
+	if !req.Admission.Admit(size) {
+		if err := r.awaitTurn(req, size); err != nil {
 			return err
 		}
-		size := r.answerSize()
-		if !req.Admission.Admit(size) {
-			if err := r.awaitTurn(req, size); err != nil {
-				return err
-			}
-			if err := authorize(); err != nil {
-				return err
-			}
-		} else if !cut {
-			return nil
-		}
-		r.records.Limit = max(r.records.Limit, 2*size.Records)
-		if cap(r.records.Buf) < size.Records {
-			r.dropRecords()
-			r.records.Buf = r.buffers.get(size.Records)
-		}
+		r.makeRoom(size.Records)
+		return errWaited
 	}
+	if cut {
+		r.makeRoom(size.Records)
+		return errCut
+	}
+	r.records.Limit = 0
+	return nil
+}
+
+// makeRoom prepares another fetch, which is expected to copy n bytes of records.
+func (r *read) makeRoom(n int) {
+	r.records.Limit = max(r.records.Limit, 2*n)
+	if cap(r.records.Buf) < n {
+		r.dropRecords()
+		r.records.Buf = r.buffers.get(n)
+	}
+	r.resetFollowUps()
+}
+
+// resetFollowUps keeps the records of an earlier fetch out of the next [read.answerSize].
+func (r *read) resetFollowUps() {
+	r.second.records.Reset()
+	r.secondaryTargets.records.Reset()
+	r.confirmation.records.Reset()
 }
 
 // awaitTurn waits until the node admits an answer of that size. It frees the fetched records first. The request's body

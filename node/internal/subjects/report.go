@@ -62,24 +62,7 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	}
 	// The audit search can take seconds, so read the values and check the caller again afterwards.
 	readers, gaps := r.seenBy(ctx, rd.caller, id)
-	authorize := func() error {
-		if _, err := rd.caller.Authorize(&rd.entry, &policy.Request{Action: policy.Rights}, r.s.now().Unix()); err != nil {
-			return err
-		}
-		if err := r.s.decideRead(rd, req, &api.Query{}, policy.Read); err != nil {
-			return err
-		}
-		r.addRetired(rd, string(req.Purpose))
-		return nil
-	}
-	var p flags.Person
-	fetch := func() (err error) {
-		p, err = r.fetchReport(ctx, rd, id)
-		return err
-	}
-	if err = rd.fetchInTurn(req, authorize, fetch); err == nil {
-		err = r.s.deriveKeys(ctx, rd, req, authorize, fetch)
-	}
+	p, err := r.fetchPerson(ctx, rd, req, id)
 	rules := r.s.access.Rules()
 	if ended := r.s.access.Recheck(rd.caller); ended != nil {
 		err = ended
@@ -117,6 +100,34 @@ func (r Rights) addRetired(request *read, purpose string) {
 		}
 	}
 	request.entry.Fields = request.names
+}
+
+// fetchPerson is [Service.fetchPeople] for a report.
+func (r Rights) fetchPerson(ctx context.Context, rd *read, req *api.Request, id cloakroom.Pseudonym) (flags.Person, error) {
+	rd.beginFetch(req)
+	for {
+		p, err := r.fetchReport(ctx, rd, id)
+		err = r.s.finishFetch(ctx, rd, req, err)
+		if errors.Is(err, errWaited) {
+			if err := r.reauthorizeReport(rd, req); err != nil {
+				return p, err
+			}
+		} else if !errors.Is(err, errCut) {
+			return p, err
+		}
+	}
+}
+
+// reauthorizeReport authorizes a report again after a wait.
+func (r Rights) reauthorizeReport(rd *read, req *api.Request) error {
+	if _, err := rd.caller.Authorize(&rd.entry, &policy.Request{Action: policy.Rights}, r.s.now().Unix()); err != nil {
+		return err
+	}
+	if err := r.s.decideRead(rd, req); err != nil {
+		return err
+	}
+	r.addRetired(rd, string(req.Purpose))
+	return nil
 }
 
 // fetchReport reads the granted fields and the subject record at one moment.

@@ -38,7 +38,7 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 		if !errors.Is(err, cloakroom.ErrStaleSchema) && !s.access.SchemaOutdated(ctx, r.caller.Rules, err) {
 			break
 		}
-		if err = s.reauthorizeRead(ctx, r, req, query, policy.Search); err == nil {
+		if err = s.reauthorizeRead(ctx, r, req); err == nil {
 			found, err = s.searchPage(ctx, r, req, q)
 		}
 	}
@@ -132,7 +132,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	c.incomplete = c.incomplete || x.leftOut()
 	found := api.Found{IDs: x.ids, States: x.states(), Complete: !c.incomplete && (x.Done() || full)}
 	if len(q.Fields) > 0 && len(x.ids) > 0 {
-		lost, err := s.readValues(ctx, r, req, q, &found)
+		lost, err := s.readValues(ctx, r, req, &found)
 		if err != nil {
 			return api.Found{}, err
 		}
@@ -305,22 +305,9 @@ func (x *pageSearch) inDomain(ctx context.Context, names []store.Position) {
 
 // readValues fetches the requested fields into r, and removes from found the people who have gone since they
 // were verified. It reports whether a shard failed.
-func (s *Service) readValues(ctx context.Context, r *read, req *api.Request, q *api.Search, found *api.Found) (failed bool, err error) {
+func (s *Service) readValues(ctx context.Context, r *read, req *api.Request, found *api.Found) (failed bool, err error) {
 	r.shown = append(emptyIDs(r.shown, len(found.IDs)), found.IDs...)
-	fetch := func() error {
-		for at := len(r.fields) - 1; at >= 0; at-- { // leave out the fields that were only searched or sorted by
-			if !slices.ContainsFunc(q.Fields, func(name []byte) bool { return string(name) == r.fields[at].Name }) {
-				r.openers[at].Close()
-				r.fields, r.openers = slices.Delete(r.fields, at, at+1), slices.Delete(r.openers, at, at+1)
-			}
-		}
-		return s.fetchRecords(ctx, r, req, r.shown, false)
-	}
-	authorize := func() error { return s.decideRead(r, req, &api.Query{Fields: q.Fields}, policy.Search) }
-	if err := r.fetchInTurn(req, authorize, fetch); err != nil {
-		return false, err
-	}
-	if err := s.deriveKeys(ctx, r, req, authorize, fetch); err != nil {
+	if err := s.fetchHits(ctx, r, req); err != nil {
 		return false, err
 	}
 	found.IDs = found.IDs[:0]
@@ -330,4 +317,33 @@ func (s *Service) readValues(ctx context.Context, r *read, req *api.Request, q *
 		}
 	}
 	return slices.Contains(r.states, unreachable), nil
+}
+
+// fetchHits is [Service.fetchPeople] for the hits in r.shown. It does not retry under a newer schema, because the
+// whole page must then be searched again.
+func (s *Service) fetchHits(ctx context.Context, r *read, req *api.Request) error {
+	r.beginFetch(req)
+	for {
+		r.keepRequestedFields()
+		err := s.fetchRecords(ctx, r, req, r.shown, false)
+		err = s.finishFetch(ctx, r, req, err)
+		if errors.Is(err, errWaited) {
+			if err := s.decideRead(r, req); err != nil {
+				return err
+			}
+		} else if !errors.Is(err, errCut) {
+			return err
+		}
+	}
+}
+
+// keepRequestedFields leaves out the fields that were only searched or sorted by.
+func (r *read) keepRequestedFields() {
+	for at := len(r.fields) - 1; at >= 0; at-- {
+		if !slices.ContainsFunc(r.query.Fields, func(name []byte) bool { return string(name) == r.fields[at].Name }) {
+			r.openers[at].Close()
+			r.fields = slices.Delete(r.fields, at, at+1)
+			r.openers = slices.Delete(r.openers, at, at+1)
+		}
+	}
 }

@@ -1,7 +1,7 @@
 // Package subjects is the request path. Package api parses a request and calls a [Service], which takes every
 // request of one kind through the same steps:
 //
-//	read.go         authorize → charge budget → fetch → check view → audit → decrypt → answer
+//	read.go         authorize → charge budget → fetch → admit → audit → decrypt → answer
 //	internal/write  authorize → validate → load → encrypt → audit → replicate → answer
 //	erasure.go      authorize → audit → replicate → ledger and barrier → answer
 //
