@@ -81,14 +81,11 @@ func (s *Service) FilesReceipt(ctx context.Context, req *api.Request,
 // eraseAndConfirm performs all steps of an erasure. It does so for an already erased subject too, because
 // the earlier call may not have finished.
 func (s *Service) eraseAndConfirm(ctx context.Context, e *erasure) (command.Result, error) {
-	done, err := s.proposeErase(ctx, e)
-	for try := 1; try < store.MaxRetries; try++ {
-		retryable := errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errKeepsChanging)
-		if !retryable {
-			break
-		}
+	var done erased
+	err := store.Try(store.MaxRetries, erasureRetryable, func() (err error) {
 		done, err = s.proposeErase(ctx, e)
-	}
+		return err
+	})
 	refused := errors.Is(err, cloakroom.ErrHeld) || errors.Is(err, cloakroom.ErrVersion)
 	if refused && len(e.blocks) > 0 {
 		// A leftover block has no effect while the person exists.
@@ -110,6 +107,10 @@ func (s *Service) eraseAndConfirm(ctx context.Context, e *erasure) (command.Resu
 		return done.Result, s.checkStillBlocked(&done, rows)
 	}
 	return done.Result, nil
+}
+
+func erasureRetryable(err error) bool {
+	return errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errKeepsChanging)
 }
 
 // confirm enters an erasure in the directory's ledger, so that no restore brings the person back, and waits until no

@@ -62,10 +62,7 @@ func (s *Service) Tie(ctx context.Context, req *api.WriteRequest, id cloakroom.P
 		return api.Deposited{}, err
 	}
 	t := &tie{req: req, options: options, entry: &entry, id: id, source: source, handle: s.store.HandleOf(source)}
-	err = s.tieOnce(ctx, t)
-	for try := 0; try < store.MaxRetries && store.Retryable(err); try++ {
-		err = s.tieOnce(ctx, t)
-	}
+	err = store.Try(1+store.MaxRetries, store.Retryable, func() error { return s.tieOnce(ctx, t) })
 	if err != nil && t.bound && (store.Retryable(err) || ctx.Err() != nil || problem.Temporary(err)) {
 		err = fmt.Errorf("%w: the tie is half done: %v", cloakroom.ErrOutcomeUnknown, err)
 	}

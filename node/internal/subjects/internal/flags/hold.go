@@ -27,22 +27,32 @@ func (m *Manager) Protected(p *Person) bool {
 	return m.Store.HoldOf(m.Cluster.Directory(), p.Slot, p.Token) != nil
 }
 
+var errHoldChanged = errors.New("the hold keeps changing")
+
+func holdChanged(err error) bool { return errors.Is(err, errHoldChanged) }
+
 // CopyHold copies the person's hold from the directory to the shard. It then checks the directory again,
 // because a concurrent call may have changed the hold.
-func (m *Manager) CopyHold(ctx context.Context, p *Person) (command.Result, error) {
-	for range store.MaxRetries {
-		c := command.Command{Kind: command.Hold}
-		p.Record.Held = m.Held(p)
-		if p.Record.Held {
-			c.Value = 1
-		}
-		result, err := m.proposeToAll(ctx, p, c)
-		if err == nil {
-			err = m.Access.CheckView(m.Access.Rules(), 0)
-		}
-		if err != nil || p.Record.Held == m.Held(p) {
-			return result, err
-		}
+func (m *Manager) CopyHold(ctx context.Context, p *Person) (result command.Result, err error) {
+	err = store.Try(store.MaxRetries, holdChanged, func() (err error) {
+		result, err = m.copyHoldOnce(ctx, p)
+		return err
+	})
+	return result, err
+}
+
+func (m *Manager) copyHoldOnce(ctx context.Context, p *Person) (command.Result, error) {
+	c := command.Command{Kind: command.Hold}
+	p.Record.Held = m.Held(p)
+	if p.Record.Held {
+		c.Value = 1
 	}
-	return command.Result{}, errors.New("the hold keeps changing")
+	result, err := m.proposeToAll(ctx, p, c)
+	if err == nil {
+		err = m.Access.CheckView(m.Access.Rules(), 0)
+	}
+	if err == nil && p.Record.Held != m.Held(p) {
+		return command.Result{}, errHoldChanged
+	}
+	return result, err
 }

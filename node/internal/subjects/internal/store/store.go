@@ -8,8 +8,6 @@ package store
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -28,10 +26,6 @@ type Store struct {
 	Access  *access.Control
 	Logger  *slog.Logger
 }
-
-// MaxRetries limits how often a request is retried because the schema or the subject changed between
-// authorization and execution in the shard.
-const MaxRetries = 10
 
 // IndexOf returns the entry of a shard, the zero index if there is none.
 func IndexOf(at []cloakroom.Index, shard cloakroom.ShardID) cloakroom.Index {
@@ -144,15 +138,4 @@ func (s *Store) ProposeToShards(ctx context.Context, n int, item func(i int) (cl
 		}
 	}
 	proposals.Wait()
-}
-
-// ErrChanged means that the shard's state differs from the one that the write was prepared for: the
-// pseudonym is a secondary pseudonym, a handle was bound, or the subject has gone. Nothing was written, and the write
-// is retried. A caller sees this error only after MaxRetries retries.
-var ErrChanged = fmt.Errorf("the subject is elsewhere: %w", cloakroom.ErrConflict)
-
-// Retryable reports whether a command was refused because the schema, the subject or the data key changed after it
-// was built. Nothing was written, and another attempt may succeed.
-func Retryable(err error) bool {
-	return errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, ErrChanged) || errors.Is(err, command.ErrOldEpoch)
 }
