@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"slices"
 
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects"
 )
 
@@ -116,14 +116,14 @@ func (m apiMonitor) PublicKeys() ([]byte, error) {
 }
 
 func (m apiMonitor) Status(ctx context.Context, req *api.Request) ([]byte, error) {
-	if err := m.node.unsealed.Load().subjects.Permit(ctx, req, policy.Status); err != nil {
+	if err := m.node.unsealed.Load().subjects.Permit(ctx, req, actions.Status); err != nil {
 		return nil, err
 	}
 	return m.node.monitor.Status()
 }
 
 func (m apiMonitor) Metrics(ctx context.Context, req *api.Request) (http.Handler, error) {
-	if err := m.node.unsealed.Load().subjects.Permit(ctx, req, policy.Metrics); err != nil {
+	if err := m.node.unsealed.Load().subjects.Permit(ctx, req, actions.Metrics); err != nil {
 		return nil, err
 	}
 	return m.node.metrics, nil

@@ -13,7 +13,7 @@ import (
 const TargetBrowser = "browser"
 
 // AuthorizeAction authorizes a request that names only an action. entry is its audit entry. It audits a refusal.
-func (a *Control) AuthorizeAction(entry *gate.Entry, c *Caller, action policy.Action) error {
+func (a *Control) AuthorizeAction(entry *gate.Entry, c *Caller, action actions.Action) error {
 	_, err := c.Authorize(entry, &policy.Request{Action: action}, a.now().Unix())
 	if err == nil && !actions.Has(action, actions.Monitors) { // monitoring must work without the directory
 		err = a.CheckView(c.Rules, 0)
@@ -26,9 +26,9 @@ func (a *Control) AuthorizeAction(entry *gate.Entry, c *Caller, action policy.Ac
 
 // Permit authorizes and audits a request that only reports state. For metrics it audits only refusals,
 // because operators need metrics most when the audit log is broken.
-func (a *Control) Permit(ctx context.Context, entry gate.Entry, c *Caller, action policy.Action) error {
+func (a *Control) Permit(ctx context.Context, entry gate.Entry, c *Caller, action actions.Action) error {
 	err := a.AuthorizeAction(&entry, c, action)
-	if err != nil || action == policy.Metrics {
+	if err != nil || action == actions.Metrics {
 		return err
 	}
 	return a.gate.Write(ctx, &entry, problem.Outcome(nil))

@@ -11,6 +11,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/bearer"
 	"cloakroom/node/internal/policy"
 	"cloakroom/securemem"
@@ -170,6 +171,6 @@ func HashOrigin(origin []byte) [8]byte {
 	return [8]byte(sum[:])
 }
 
-func (k GrantKind) Action() policy.Action {
-	return [...]policy.Action{Read: policy.Resolve, Create: policy.Deposit, Update: policy.Update}[k]
+func (k GrantKind) Action() actions.Action {
+	return [...]actions.Action{Read: actions.Resolve, Create: actions.Deposit, Update: actions.Update}[k]
 }

@@ -120,7 +120,7 @@ func (c *Caller) applyStrict(view *directory.View, p *directory.Principal) {
 	}
 	c.AddsOnly = view.MadeAlone(p)
 	if c.AddsOnly {
-		c.Grant.Actions &^= actions.NewSet(policy.Update, policy.Erase, policy.ScheduleErase)
+		c.Grant.Actions &^= actions.NewSet(actions.Update, actions.Erase, actions.ScheduleErase)
 		c.Grant.Issuers = policy.NewIssuers()
 	}
 	c.LacksFields = !c.AddsOnly && p.Grant.Erases() && !view.CoversPerson(&p.Grant)
@@ -136,7 +136,7 @@ func (c *Caller) OnlySchedules() bool {
 func (c *Caller) EraseDelay() time.Duration { return c.stored.EraseDelay() }
 
 // FirstGranted returns the first action in list that c's grant has, or list[0] if it has none of them.
-func (c *Caller) FirstGranted(list ...policy.Action) policy.Action {
+func (c *Caller) FirstGranted(list ...actions.Action) actions.Action {
 	return list[max(0, slices.IndexFunc(list, c.Grant.Actions.Has))]
 }
 
@@ -180,17 +180,17 @@ var errRestored = cloakroom.Because(cloakroom.ErrUnavailable,
 // withholdValues removes the actions that show or store values, until a restore is accepted. The backup may
 // lack erasures and blocks, and an erased person must not be read, nor a blocked source create a person.
 func (c *Caller) withholdValues() {
-	c.withheld = c.Grant.Actions & actions.NewSet(append(actions.With(actions.ReadsValues|actions.WritesValues), policy.Delegate)...)
+	c.withheld = c.Grant.Actions & actions.NewSet(append(actions.With(actions.ReadsValues|actions.WritesValues), actions.Delegate)...)
 	c.Grant.Actions &^= c.withheld
 }
 
 // ForRemoval returns the caller for an update that only removes values. That is allowed before a restore is
 // accepted, so that erasures of fields can be repeated.
 func (c *Caller) ForRemoval() *Caller {
-	if !c.withheld.Has(policy.Update) {
+	if !c.withheld.Has(actions.Update) {
 		return c
 	}
-	remover, update := *c, actions.NewSet(policy.Update)
+	remover, update := *c, actions.NewSet(actions.Update)
 	remover.Grant.Actions, remover.withheld = c.Grant.Actions|update, c.withheld&^update
 	return &remover
 }
@@ -219,7 +219,7 @@ func (c *Caller) Narrow(g *BrowserGrant) *Caller {
 	narrowed.Browser = g
 	grant := &narrowed.Grant
 	grant.Actions &= actions.NewSet(g.Kind.Action())
-	if !c.Grant.Actions.Has(policy.Delegate) {
+	if !c.Grant.Actions.Has(actions.Delegate) {
 		grant.Actions = 0
 	}
 	grant.Fields, grant.Form = grant.Fields.And(g.Fields), min(grant.Form, g.Form)

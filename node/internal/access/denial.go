@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/policy"
 )
@@ -31,7 +32,7 @@ func (r *Rules) explain(entry *gate.Entry, why error) error {
 	return why
 }
 
-func (r *Rules) lacks(p *directory.Principal, action policy.Action, d policy.Denial) string {
+func (r *Rules) lacks(p *directory.Principal, action actions.Action, d policy.Denial) string {
 	g := &p.Grant
 	if r.View.Settings.Strict && r.View.MadeAlone(p) && (d.Reason == policy.NoAction && slices.Contains(g.Actions, action) ||
 		d.Reason == policy.NoIssuer && (g.AllIssuers || len(g.Issuers) > 0)) {
@@ -66,7 +67,7 @@ func (r *Rules) lacks(p *directory.Principal, action policy.Action, d policy.Den
 	return ""
 }
 
-func NotForFields(action policy.Action, names string) string {
+func NotForFields(action actions.Action, names string) string {
 	return "the grant has the action " + string(action) + ", but not for these fields: " + names
 }
 

@@ -6,7 +6,6 @@ import (
 	"cloakroom/internal/actions"
 	"cloakroom/internal/problem"
 	"cloakroom/node/internal/gate"
-	"cloakroom/node/internal/policy"
 )
 
 // TokenInfo tells a caller what its own token may do.
@@ -30,7 +29,7 @@ func (c *Caller) tokenInfo() TokenInfo {
 	info := TokenInfo{Principal: c.Principal, Actions: []actions.Action{}, Fields: []string{}, RequireActor: c.Grant.RequireActor}
 	allowed := c.Grant.Actions | c.withheld // a restore only delays those
 	if c.LacksFields {
-		allowed &^= actions.NewSet(policy.Erase, policy.ScheduleErase)
+		allowed &^= actions.NewSet(actions.Erase, actions.ScheduleErase)
 	}
 	for _, action := range actions.All() {
 		if allowed.Has(action) {

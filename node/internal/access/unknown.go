@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"cloakroom"
-	"cloakroom/node/internal/policy"
+	"cloakroom/internal/actions"
 )
 
 const (
@@ -35,7 +35,7 @@ func (c *Caller) UnknownField(item int, name []byte) cloakroom.Fault {
 	if named {
 		fault.Field, fault.Reason = string(name), reasonUndeclared
 	}
-	if c.Grant.Actions.Has(policy.SchemaRead) {
+	if c.Grant.Actions.Has(actions.SchemaRead) {
 		fault.Reason += "; it declares " + strings.Join(live, ", ")
 	}
 	return fault

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/search"
@@ -32,7 +33,7 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 			return api.Arranged{}, err
 		}
 	}
-	if err := s.authorizeRead(ctx, r, req, q, policy.Resolve); err != nil {
+	if err := s.authorizeRead(ctx, r, req, q, actions.Resolve); err != nil {
 		return api.Arranged{}, err
 	}
 	ids, err := s.chargeRead(ctx, r, a.IDs)

@@ -3,6 +3,7 @@ package subjects
 import (
 	"context"
 
+	"cloakroom/internal/actions"
 	"cloakroom/internal/problem"
 	"cloakroom/node/audit"
 	"cloakroom/node/internal/api"
@@ -14,7 +15,7 @@ import (
 
 // authorizePerson authorizes a call that concerns a person but names no field. source is nil if the call
 // names no source. It does not audit a refusal.
-func (s *Service) authorizePerson(req *api.Request, call string, action policy.Action, source *api.Source) (entry gate.Entry, how store.ReadOptions, err error) {
+func (s *Service) authorizePerson(req *api.Request, call string, action actions.Action, source *api.Source) (entry gate.Entry, how store.ReadOptions, err error) {
 	c := req.Caller
 	request, now := policy.Request{Action: action, NoFields: true}, s.now().Unix()
 	entry = req.NewEntry(call)

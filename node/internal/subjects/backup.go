@@ -7,10 +7,10 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/policy"
 )
 
 // backupRequestInterval is the least time between a node's requests for a backup. Each takes two commands of the directory.
@@ -24,7 +24,7 @@ func (s *Service) BackupState(ctx context.Context, req *api.Request, request boo
 	if request {
 		entry.Action = "backup-request"
 	}
-	if !c.Grant.Actions.Has(policy.Deposit) && !c.Grant.Actions.Has(policy.Update) {
+	if !c.Grant.Actions.Has(actions.Deposit) && !c.Grant.Actions.Has(actions.Update) {
 		return nil, s.access.Refuse(entry, cloakroom.Because(cloakroom.ErrDenied, "this call needs the action deposit or update"))
 	}
 	if err := s.access.CheckView(c.Rules, 0); err != nil {

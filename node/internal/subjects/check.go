@@ -7,8 +7,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
 )
@@ -20,14 +20,14 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 	if check.Issuer != nil {
 		issuer = &api.Source{Issuer: check.Issuer}
 	}
-	entry, how, err := r.s.authorizePerson(req, "check", policy.Deposit, issuer)
+	entry, how, err := r.s.authorizePerson(req, "check", actions.Deposit, issuer)
 	entry.Asked = len(check.People)
 	states := slices.Repeat([]cloakroom.State{cloakroom.StateAbsent}, len(check.People))
-	if err == nil && check.Details && !req.Caller.Grant.Actions.Has(policy.Resolve) {
+	if err == nil && check.Details && !req.Caller.Grant.Actions.Has(actions.Resolve) {
 		err = cloakroom.Because(cloakroom.ErrDenied, "details also take a grant with the action resolve")
 	}
 	if err == nil && check.Known { // this reveals whether a source has a person, as a tie does, so it needs the same action
-		_, _, err = r.s.authorizePerson(req, "check", policy.Update, issuer)
+		_, _, err = r.s.authorizePerson(req, "check", actions.Update, issuer)
 	}
 	if err == nil {
 		err = r.checkIDs(ctx, req, check, states)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
 )
@@ -12,7 +13,7 @@ import (
 // Claim turns provisional people into ordinary ones. It needs the action deposit, because it completes a deposit.
 func (s *Service) Claim(ctx context.Context, req *api.Request, ids []cloakroom.Pseudonym) (api.Claimed, error) {
 	c, entry := req.Caller, req.NewEntry("claim")
-	request := policy.Request{Action: policy.Deposit, NoFields: true}
+	request := policy.Request{Action: actions.Deposit, NoFields: true}
 	request.Purpose, entry.Purpose = c.Rules.Purpose(req.Purpose)
 	for int(request.Domain)+1 < len(c.Rules.View.Domains) && !c.Grant.Domains.Has(request.Domain) {
 		request.Domain++ // any domain of the grant works here: each person's domain is checked later

@@ -7,10 +7,10 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/policy"
 )
 
 // Authenticate returns the live principal that owns a bearer token.
@@ -24,7 +24,7 @@ func (s *Service) CredentialOf(tokenHash [sha256.Size]byte) directory.Digest {
 }
 
 // Permit authorizes and audits a request that only reports state.
-func (s *Service) Permit(ctx context.Context, req *api.Request, action policy.Action) error {
+func (s *Service) Permit(ctx context.Context, req *api.Request, action actions.Action) error {
 	return s.access.Permit(ctx, req.NewEntry(string(action)), req.Caller, action)
 }
 

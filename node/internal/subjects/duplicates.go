@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
@@ -37,8 +38,8 @@ var (
 // people and those of every domain, so the caller's grant needs the action "rights" and all domains.
 func (r Rights) Duplicates(ctx context.Context, req *api.Request, canonical bool) ([]byte, error) {
 	c := req.Caller
-	entry := req.NewEntry(string(policy.Rights))
-	if err := r.s.access.AuthorizeAction(&entry, c, policy.Rights); err != nil {
+	entry := req.NewEntry(string(actions.Rights))
+	if err := r.s.access.AuthorizeAction(&entry, c, actions.Rights); err != nil {
 		return nil, err
 	}
 	entry.Action = "duplicates"

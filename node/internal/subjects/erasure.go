@@ -8,6 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/tombstone"
 	"cloakroom/node/internal/access"
@@ -30,7 +31,7 @@ import (
 // Erase removes a subject permanently and returns the signed receipt. With blockSources, it also blocks their sources.
 func (s *Service) Erase(ctx context.Context, req *api.WriteRequest, id cloakroom.Pseudonym, blockSources bool) ([]byte, error) {
 	c := req.Caller
-	entry, _, err := s.authorizePerson(req.Request, "erase", policy.Erase, nil)
+	entry, _, err := s.authorizePerson(req.Request, "erase", actions.Erase, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
 	if c.OnlySchedules() {
@@ -65,7 +66,7 @@ func (s *Service) erasureReceipt(id cloakroom.Pseudonym, result command.Result) 
 func (s *Service) FilesReceipt(ctx context.Context, req *api.Request,
 	id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
 	c := req.Caller
-	entry, _, err := s.authorizePerson(req, "receipt", c.FirstGranted(policy.Erase, policy.ScheduleErase), nil)
+	entry, _, err := s.authorizePerson(req, "receipt", c.FirstGranted(actions.Erase, actions.ScheduleErase), nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
 	if err != nil {
@@ -274,7 +275,7 @@ func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Era
 func (r Rights) EraseFields(ctx context.Context, req *api.WriteRequest, id cloakroom.Pseudonym,
 	names [][]byte) ([]byte, error) {
 	if req.Caller.OnlySchedules() {
-		return nil, r.s.access.Refuse(req.NewEntry(string(policy.Update)), errOnlyClears)
+		return nil, r.s.access.Refuse(req.NewEntry(string(actions.Update)), errOnlyClears)
 	}
 	item := api.Deposit{ID: id, HasID: true}
 	for _, name := range req.Caller.WithRetired(names) {
@@ -282,7 +283,7 @@ func (r Rights) EraseFields(ctx context.Context, req *api.WriteRequest, id cloak
 	}
 	// If the shard took this for a retry, it would erase nothing, and the receipt could be false.
 	req.IdempotencyKey = nil
-	op := write.Operation{Action: policy.Update, Receipt: true}
+	op := write.Operation{Action: actions.Update, Receipt: true}
 	result, err := r.s.writeOne(ctx, req, &op, item)
 	if err != nil {
 		return nil, err

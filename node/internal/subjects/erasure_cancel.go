@@ -7,9 +7,9 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
 )
@@ -53,7 +53,7 @@ func (r cancelRule) check(p *flags.Person, erasure *directory.Flag) error {
 func (r Rights) CancelErasure(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
 	s := r.s
 	c := req.Caller
-	action := c.FirstGranted(policy.Rights, policy.ScheduleErase, policy.Erase)
+	action := c.FirstGranted(actions.Rights, actions.ScheduleErase, actions.Erase)
 	entry, _, err := s.authorizePerson(req, "cancel-erase", action, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
@@ -62,7 +62,7 @@ func (r Rights) CancelErasure(ctx context.Context, req *api.Request, id cloakroo
 	}
 	var rule cancelRule
 	p, err := s.flags.Find(ctx, c, id)
-	if err == nil && action != policy.Rights {
+	if err == nil && action != actions.Rights {
 		rule = cancelRule{unmarked: true, owner: c.Principal}
 		err = s.admitOwnCancellation(ctx, c, id, &p, rule)
 	}

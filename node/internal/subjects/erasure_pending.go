@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/dates"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
@@ -24,8 +25,8 @@ type pendingList struct {
 // of a group of [Rights.groupErasures], so a page never ends inside a group.
 func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from int) ([]byte, error) {
 	c := req.Caller
-	entry := req.NewEntry(string(policy.Rights))
-	if err := r.s.access.AuthorizeAction(&entry, c, policy.Rights); err != nil {
+	entry := req.NewEntry(string(actions.Rights))
+	if err := r.s.access.AuthorizeAction(&entry, c, actions.Rights); err != nil {
 		return nil, err
 	}
 	entry.Action = "pending-erasures"

@@ -9,6 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
 	"cloakroom/node/internal/access"
@@ -50,9 +51,9 @@ func (r Rights) ScheduleErasure(ctx context.Context, req *api.WriteRequest, id c
 	blockSources bool) ([]byte, error) {
 	s := r.s
 	c := req.Caller
-	action := c.FirstGranted(policy.ScheduleErase, policy.Erase)
+	action := c.FirstGranted(actions.ScheduleErase, actions.Erase)
 	if blockSources { // as for a block by itself
-		action = policy.Erase
+		action = actions.Erase
 	}
 	entry, _, err := s.authorizePerson(req.Request, "schedule-erase", action, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
@@ -139,7 +140,7 @@ func (s *Service) findToSchedule(ctx context.Context, req *api.WriteRequest, c *
 func (r Rights) ErasureStatus(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
 	s := r.s
 	c := req.Caller
-	action := c.FirstGranted(policy.ScheduleErase, policy.Erase, policy.Rights)
+	action := c.FirstGranted(actions.ScheduleErase, actions.Erase, actions.Rights)
 	entry, _, err := s.authorizePerson(req, "receipt", action, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/problem"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
@@ -19,7 +20,7 @@ var errGrantText = problem.Malformed(fmt.Sprintf("a browser grant has room for %
 // MintGrant returns a browser grant for something that the caller may do itself. It looks
 // nobody up, so its answer does not show who exists.
 func (s *Service) MintGrant(ctx context.Context, req *api.Request, want *api.GrantRequest) (granted api.Granted, err error) {
-	c, entry := req.Caller, req.NewEntry(string(policy.Delegate))
+	c, entry := req.Caller, req.NewEntry(string(actions.Delegate))
 	entry.Asked = want.Asked
 	defer func() { clear(entry.Subjects) }()
 	g, err := s.authorizeMint(c, &entry, req, want)
@@ -49,7 +50,7 @@ func (s *Service) MintGrant(ctx context.Context, req *api.Request, want *api.Gra
 // the browser grant, still without its people.
 func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Request, want *api.GrantRequest) (g access.BrowserGrant, err error) {
 	now := s.now().Unix()
-	if _, err := c.Authorize(entry, &policy.Request{Action: policy.Delegate}, now); err != nil {
+	if _, err := c.Authorize(entry, &policy.Request{Action: actions.Delegate}, now); err != nil {
 		return g, err
 	}
 	g = access.BrowserGrant{Purpose: req.Purpose, Actor: req.Actor, GrantHeader: access.GrantHeader{

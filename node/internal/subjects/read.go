@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/securemem"
 )
@@ -34,7 +34,7 @@ var (
 func (s *Service) Resolve(ctx context.Context, req *api.Request, q *api.Query, reply *api.ResolveReply) error {
 	r := s.reads.get()
 	defer s.reads.put(r)
-	if err := s.authorizeRead(ctx, r, req, q, policy.Resolve); err != nil {
+	if err := s.authorizeRead(ctx, r, req, q, actions.Resolve); err != nil {
 		return err
 	}
 	ids, err := s.chargeRead(ctx, r, q.IDs)
@@ -59,7 +59,7 @@ func (s *Service) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	r := s.reads.get()
 	defer s.reads.put(r)
 	r.single[0] = id
-	if err := s.authorizeRead(ctx, r, req, q, policy.Read); err != nil {
+	if err := s.authorizeRead(ctx, r, req, q, actions.Read); err != nil {
 		return err
 	}
 	ids, err := s.chargeRead(ctx, r, r.single[:])
@@ -115,13 +115,13 @@ func (s *Service) charge(ctx context.Context, r *read, ids []cloakroom.Pseudonym
 	return fit, err
 }
 
-// fetchPeople fetches the records of ids, ready for decryption. For policy.Read it also fetches the subject record,
+// fetchPeople fetches the records of ids, ready for decryption. For actions.Read it also fetches the subject record,
 // which has the version.
 func (s *Service) fetchPeople(ctx context.Context, r *read, req *api.Request, ids []cloakroom.Pseudonym) error {
 	r.beginFetch(req)
 	retries := 0
 	for { // see finishFetch for the other bounds
-		err := s.fetchRecords(ctx, r, req, ids, r.action == policy.Read)
+		err := s.fetchRecords(ctx, r, req, ids, r.action == actions.Read)
 		err = s.finishFetch(ctx, r, req, err)
 		switch {
 		case errors.Is(err, errCut):

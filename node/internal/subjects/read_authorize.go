@@ -15,7 +15,7 @@ import (
 
 // authorizeRead decides which fields a read may return, without looking at stored data. It audits a refusal.
 func (s *Service) authorizeRead(ctx context.Context, r *read, req *api.Request, q *api.Query,
-	action policy.Action) error {
+	action actions.Action) error {
 	r.caller = req.Caller
 	r.query = q
 	r.action = action
@@ -55,7 +55,7 @@ func (s *Service) decideRead(r *read, req *api.Request) error {
 	}
 	want.Purpose, r.entry.Purpose = c.Rules.Purpose(req.Purpose)
 	decision, err := c.Authorize(&r.entry, &want, s.now().Unix())
-	if err == nil && r.scope.hidden && !c.Grant.Actions.Has(policy.Rights) {
+	if err == nil && r.scope.hidden && !c.Grant.Actions.Has(actions.Rights) {
 		err = errHiddenNeedsRights
 	}
 	if err == nil && decision.Form < policy.Masked {

@@ -8,6 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/dates"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
@@ -21,7 +22,7 @@ import (
 type read struct {
 	scope  readScope
 	query  *api.Query
-	action policy.Action
+	action actions.Action
 	caller *access.Caller
 	entry  gate.Entry
 	fields []*access.Field // the fields that were requested and are granted

@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/dates"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
@@ -49,7 +50,7 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	rd := r.s.reads.get()
 	defer r.s.reads.put(rd)
 	rd.scope.report = true
-	if err := r.s.authorizeRead(ctx, rd, req, &api.Query{}, policy.Read); err != nil {
+	if err := r.s.authorizeRead(ctx, rd, req, &api.Query{}, actions.Read); err != nil {
 		return err
 	}
 	r.addRetired(rd, string(req.Purpose))
@@ -120,7 +121,7 @@ func (r Rights) fetchPerson(ctx context.Context, rd *read, req *api.Request, id 
 
 // reauthorizeReport authorizes a report again after a wait.
 func (r Rights) reauthorizeReport(rd *read, req *api.Request) error {
-	if _, err := rd.caller.Authorize(&rd.entry, &policy.Request{Action: policy.Rights}, r.s.now().Unix()); err != nil {
+	if _, err := rd.caller.Authorize(&rd.entry, &policy.Request{Action: actions.Rights}, r.s.now().Unix()); err != nil {
 		return err
 	}
 	if err := r.s.decideRead(rd, req); err != nil {

@@ -7,11 +7,11 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/dates"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/flags"
 )
 
@@ -21,8 +21,8 @@ type Rights struct{ s *Service }
 // authorize checks that the caller has the action rights. It audits a refusal.
 func (r Rights) authorize(req *api.Request, call string, id cloakroom.Pseudonym) (*access.Caller, gate.Entry, error) {
 	c := req.Caller
-	entry := req.NewEntry(string(policy.Rights))
-	err := r.s.access.AuthorizeAction(&entry, c, policy.Rights)
+	entry := req.NewEntry(string(actions.Rights))
+	err := r.s.access.AuthorizeAction(&entry, c, actions.Rights)
 	entry.Action, entry.Asked, entry.Subjects = call, 1, []cloakroom.Pseudonym{id}
 	return c, entry, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
@@ -30,7 +31,7 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 		r.scope.name, r.scope.hidden = "search-hidden", true
 	}
 	query := &api.Query{Fields: q.Fields}
-	if err := s.authorizeRead(ctx, r, req, query, policy.Search); err != nil {
+	if err := s.authorizeRead(ctx, r, req, query, actions.Search); err != nil {
 		return api.Found{}, err
 	}
 	found, err := s.searchPage(ctx, r, req, q)
@@ -77,7 +78,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	f := searched[0]
 	granted := func(name []byte) bool { return slices.Contains(r.fields, r.caller.Rules.Field(name)) }
 	if len(q.Fields) > 0 && !slices.ContainsFunc(q.Fields, granted) {
-		return api.Found{}, cloakroom.Because(cloakroom.ErrDenied, access.NotForFields(policy.Search, "all of those to show, under this purpose")) // as for a resolve
+		return api.Found{}, cloakroom.Because(cloakroom.ErrDenied, access.NotForFields(actions.Search, "all of those to show, under this purpose")) // as for a resolve
 	}
 	order, err := newOrder(r, req, q)
 	if err != nil {

@@ -7,9 +7,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/tombstone"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/flags"
 	"cloakroom/node/internal/subjects/internal/store"
 )
@@ -26,9 +26,9 @@ var (
 // BlockSource forbids or allows creating a person for a source. Lifting a block needs the action rights, so
 // that a sync job cannot lift the block that stops it.
 func (r Rights) BlockSource(ctx context.Context, req *api.Request, source *api.Source, blocked bool) error {
-	call, action := "block-source", policy.Erase
+	call, action := "block-source", actions.Erase
 	if !blocked {
-		call, action = "unblock-source", policy.Rights
+		call, action = "unblock-source", actions.Rights
 	}
 	entry, _, err := r.s.authorizePerson(req, call, action, source)
 	if err != nil {

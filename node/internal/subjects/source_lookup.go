@@ -5,18 +5,18 @@ import (
 	"errors"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/store"
 )
 
 // LookUp returns the pseudonym that the person of a source has in a domain. It changes nothing.
 func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Source, domain []byte) (api.Deposited, error) {
 	c := req.Caller
-	action := policy.Deposit // an upsert would reveal the same pseudonym to a depositor
+	action := actions.Deposit // an upsert would reveal the same pseudonym to a depositor
 	if !c.Grant.Actions.Has(action) {
-		action = policy.Read
+		action = actions.Read
 	}
 	entry, how, err := s.authorizePerson(req, "lookup", action, source)
 	number, known := c.Rules.Domain(domain)

@@ -8,12 +8,12 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/approval"
 	"cloakroom/node/internal/gate"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
@@ -48,9 +48,9 @@ type tie struct {
 // the source takes the place of the person's old one.
 func (s *Service) Tie(ctx context.Context, req *api.WriteRequest, id cloakroom.Pseudonym, source *api.Source,
 	options api.TieOptions) (api.Deposited, error) {
-	call, action := "tie", policy.Update
+	call, action := "tie", actions.Update
 	if options.Replace {
-		call, action = "replace-source", policy.Rights
+		call, action = "replace-source", actions.Rights
 	}
 	entry, _, err := s.authorizePerson(req.Request, call, action, source)
 	entry.Subjects = []cloakroom.Pseudonym{id}

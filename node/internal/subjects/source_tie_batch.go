@@ -7,11 +7,11 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/dates"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
@@ -32,7 +32,7 @@ type firstTie struct {
 // whether the tie holds. Tie completes any other item, or says why it cannot.
 func (r Rights) TieBatch(ctx context.Context, req *api.Request, batch *api.Check) ([]bool, error) {
 	s := r.s
-	entry, _, err := s.authorizePerson(req, "tie", policy.Update, &api.Source{Issuer: batch.Issuer})
+	entry, _, err := s.authorizePerson(req, "tie", actions.Update, &api.Source{Issuer: batch.Issuer})
 	entry.Asked, entry.Subjects = len(batch.People), make([]cloakroom.Pseudonym, len(batch.People))
 	defer clear(entry.Subjects)
 	for i := range batch.People {

@@ -17,13 +17,13 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/approval"
 	"cloakroom/node/internal/gate"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/scan"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/securemem/keyring"
@@ -48,7 +48,7 @@ type Manager struct {
 
 // Get returns every field ever declared.
 func (s *Manager) Get(ctx context.Context, req *api.Request) ([]byte, error) {
-	if err := s.Access.Permit(ctx, req.NewEntry(string(policy.SchemaRead)), req.Caller, policy.SchemaRead); err != nil {
+	if err := s.Access.Permit(ctx, req.NewEntry(string(actions.SchemaRead)), req.Caller, actions.SchemaRead); err != nil {
 		return nil, err
 	}
 	return schemaText(req.Caller.Rules.View.Schema)
@@ -62,8 +62,8 @@ func (s *Manager) Get(ctx context.Context, req *api.Request) ([]byte, error) {
 // not be known everywhere yet.
 func (s *Manager) Set(ctx context.Context, req *api.Request, body []byte) ([]byte, error) {
 	c := req.Caller
-	entry := req.NewEntry(string(policy.SchemaWrite))
-	if err := s.Access.AuthorizeAction(&entry, c, policy.SchemaWrite); err != nil {
+	entry := req.NewEntry(string(actions.SchemaWrite))
+	if err := s.Access.AuthorizeAction(&entry, c, actions.SchemaWrite); err != nil {
 		return nil, err
 	}
 	change, err := s.parse(ctx, body)

@@ -10,10 +10,10 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/dates"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/internal/subjects/internal/store"
 )
@@ -72,8 +72,8 @@ type restorableField struct {
 
 // Preview reports how many stored values a schema would expire early, retire, or leave with their old expiry. It changes nothing.
 func (s *Manager) Preview(ctx context.Context, req *api.Request, body []byte) ([]byte, error) {
-	entry := req.NewEntry(string(policy.SchemaWrite))
-	if err := s.Access.AuthorizeAction(&entry, req.Caller, policy.SchemaWrite); err != nil {
+	entry := req.NewEntry(string(actions.SchemaWrite))
+	if err := s.Access.AuthorizeAction(&entry, req.Caller, actions.SchemaWrite); err != nil {
 		return nil, err
 	}
 	entry.Action = "schema-preview"

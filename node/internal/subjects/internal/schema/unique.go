@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/search"
@@ -130,8 +131,8 @@ func mayCount(g *policy.Grant, f *access.Field) bool {
 	if !g.Fields.Has(f.Number) {
 		return true
 	}
-	searches := g.Actions.Has(policy.Search) && g.Form == policy.Plain
-	writes := g.Actions.Has(policy.Deposit) || g.Actions.Has(policy.Update)
+	searches := g.Actions.Has(actions.Search) && g.Form == policy.Plain
+	writes := g.Actions.Has(actions.Deposit) || g.Actions.Has(actions.Update)
 	return searches || !writes
 }
 

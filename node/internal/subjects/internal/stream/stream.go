@@ -11,6 +11,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/wait"
 	"cloakroom/node/internal/access"
@@ -74,8 +75,8 @@ type stream struct {
 // Open opens a stream of changes in the domains of the caller's grant.
 func (s *Server) Open(ctx context.Context, req *api.Request, cursor []byte) (api.EventStream, error) {
 	c := req.Caller
-	entry := req.NewEntry(string(policy.Events))
-	if err := s.Access.AuthorizeAction(&entry, c, policy.Events); err != nil {
+	entry := req.NewEntry(string(actions.Events))
+	if err := s.Access.AuthorizeAction(&entry, c, actions.Events); err != nil {
 		return nil, err
 	}
 	e := &stream{
@@ -164,7 +165,7 @@ func (e *stream) recheck() error {
 			e.sub.Skip()
 		}
 	}
-	_, err := e.caller.Authorize(&e.entry, &policy.Request{Action: policy.Events}, e.server.Now().Unix())
+	_, err := e.caller.Authorize(&e.entry, &policy.Request{Action: actions.Events}, e.server.Now().Unix())
 	if err == nil {
 		err = e.server.Access.CheckView(e.caller.Rules, 0)
 	}

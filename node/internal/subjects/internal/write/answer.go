@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node/audit"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
@@ -30,7 +31,7 @@ func (w *write) answer(ctx context.Context, err error) error {
 		w.refuseRest(err)
 		err = nil
 	}
-	if err == nil && w.Action == policy.Update && !w.drafts[0].ignored {
+	if err == nil && w.Action == actions.Update && !w.drafts[0].ignored {
 		err = w.confirmRemovals(ctx)
 	}
 	if err == nil {

@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/store"
 )
@@ -25,14 +26,14 @@ func (w *write) recordsCleared(d *draft) bool {
 	if !mayReturn || !view.Features().RevertibleRows() {
 		return false
 	}
-	erases := w.Action == policy.Update && !w.caller.OnlySchedules()
+	erases := w.Action == actions.Update && !w.caller.OnlySchedules()
 	return !erases && !w.moved && view.Shards[d.shard].OnlyInMemory()
 }
 
 // droppedToRecord yields the fields that a put drops, if the write must know which of them have a value.
 func (w *write) droppedToRecord(d *draft) iter.Seq[cloakroom.FieldNumber] {
 	return func(yield func(cloakroom.FieldNumber) bool) {
-		if w.Action == policy.Update || !w.recordsCleared(d) {
+		if w.Action == actions.Update || !w.recordsCleared(d) {
 			return
 		}
 		for _, number := range w.rules.Declared {

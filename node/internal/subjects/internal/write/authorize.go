@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
@@ -53,7 +54,7 @@ func (w *write) authorizeItems() error {
 			Issuer:  w.issuer(),
 		}
 		caller := w.caller
-		if w.Action == policy.Update && onlyNulls(w.items[i].Fields) {
+		if w.Action == actions.Update && onlyNulls(w.items[i].Fields) {
 			caller = caller.ForRemoval()
 		}
 		if w.Receipt {
@@ -102,7 +103,7 @@ func (w *write) lookUpFields(i int) (named policy.Fields) {
 	for j := range w.items[i].Fields {
 		v := &w.items[i].Fields[j]
 		f := w.rules.Field(v.Name)
-		if f == nil && v.Kind == api.Null && w.Action == policy.Update {
+		if f == nil && v.Kind == api.Null && w.Action == actions.Update {
 			f = w.rules.RetiredField(v.Name)
 		}
 		w.drafts[i].values[j].field = f

@@ -6,10 +6,10 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/dates"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/budget"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/store"
 )
 
@@ -64,7 +64,7 @@ func (w *write) changes(i int, head *command.SubjectRecord, now uint64) bool {
 	if d.wroteLast || head.IsProvisional() {
 		return false
 	}
-	if w.Action == policy.Update {
+	if w.Action == actions.Update {
 		return true
 	}
 	if w.caller.AddsOnly || w.items[i].Provisional != 0 || w.Store.AwaitsErasure(d.id) {

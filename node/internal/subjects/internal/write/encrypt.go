@@ -6,6 +6,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/dates"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
@@ -95,7 +96,7 @@ func (w *write) draft(i int, now time.Time) {
 		end = dates.UnixAfter(now, item.Provisional)
 	}
 	switch {
-	case w.Action == policy.Update:
+	case w.Action == actions.Update:
 		end = w.draftPatch(item, d, now)
 	case w.person != nil:
 		w.person.draft(c)
@@ -108,12 +109,12 @@ func (w *write) draft(i int, now time.Time) {
 		c.Flags |= command.HasExpected
 		c.Expected = w.expected
 	}
-	d.replacesAll = w.Action != policy.Update && c.Flags&command.CreateOnly == 0
+	d.replacesAll = w.Action != actions.Update && c.Flags&command.CreateOnly == 0
 	w.draftValues(item, d, now, end)
 	switch {
 	case len(d.values) == 0 && w.person != nil:
 		c.Expiry = w.person.now.Expiry
-	case w.Action != policy.Update:
+	case w.Action != actions.Update:
 		c.Expiry = d.subjectExpiry()
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"cloakroom"
-	"cloakroom/node/internal/policy"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/subjects/internal/store"
 )
 
@@ -19,7 +19,7 @@ func (w *write) load(ctx context.Context) (err error) {
 			// Only a known person can log in without a value.
 			err = cloakroom.Faults{{Item: -1, Reason: reasonOnlyNulls}}
 		}
-	case w.Action == policy.Update:
+	case w.Action == actions.Update:
 		err = w.readBase(ctx)
 	case w.retry:
 		err = w.followSecondaries(ctx)
@@ -118,7 +118,7 @@ func (w *write) readExpected(ctx context.Context) error {
 	}
 	domain := w.drafts[0].domain
 	stored := w.base.Version
-	if w.Action != policy.Update && store.HashesVersions(domain) {
+	if w.Action != actions.Update && store.HashesVersions(domain) {
 		id := w.items[0].ID
 		if w.person != nil {
 			id = w.person.ID

@@ -7,7 +7,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/command"
-	"cloakroom/node/internal/policy"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/subjects/internal/store"
 )
 
@@ -84,7 +84,7 @@ func (w *write) readOldHeaders(ctx context.Context) error {
 // noteHead notes what the subject record of item i says about the write. The record was read at the shard time now.
 func (w *write) noteHead(i int, record []byte, now uint64) {
 	head := w.base
-	if w.Action != policy.Update {
+	if w.Action != actions.Update {
 		var err error
 		if record == nil {
 			return

@@ -9,9 +9,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/policy"
 	"cloakroom/securemem"
 )
 
@@ -35,7 +35,7 @@ const (
 // idempotency derives the tag and the keys for ids and versions from the request's Idempotency-Key. fixed identifies
 // the subject that the request names outside its body, if any, so that one body gives different versions for different
 // subjects.
-func (wr *Writer) idempotency(req *api.WriteRequest, c *access.Caller, action policy.Action,
+func (wr *Writer) idempotency(req *api.WriteRequest, c *access.Caller, action actions.Action,
 	fixed cloakroom.Pseudonym) idempotency {
 	if len(req.IdempotencyKey) == 0 {
 		return idempotency{}

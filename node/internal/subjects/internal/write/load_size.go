@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/store"
@@ -70,7 +71,7 @@ func (w *write) effect(i int) (kept policy.Fields, added int) {
 		if named.Has(number) {
 			continue
 		}
-		if adds || w.Action == policy.Update || !w.drafts[i].dropped.Has(number) {
+		if adds || w.Action == actions.Update || !w.drafts[i].dropped.Has(number) {
 			kept.Add(number)
 		}
 	}
@@ -90,7 +91,7 @@ func (w *write) growsTooLarge(ctx context.Context, i int, kept policy.Fields, ad
 		}
 	}
 	how := store.ReadOptions{Level: w.req.Level, Waits: w.waits}
-	if w.Action == policy.Update {
+	if w.Action == actions.Update {
 		how = store.Linearizable // no older than the version that the patch expects
 	}
 	records, err := w.Store.ReadSlot(ctx, how, w.Records.Slot(id), tokens...)

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/policy"
 )
 
 // A patch can move its values from a provisional person, who has kept them until the caller's transaction committed.
@@ -61,7 +61,7 @@ func (w *write) removeMoved(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
-	err := w.Write(ctx, &req, &Operation{Action: policy.Update, moved: true}, items, results)
+	err := w.Write(ctx, &req, &Operation{Action: actions.Update, moved: true}, items, results)
 	if err != nil && !isGone(err) {
 		return errNotRemoved
 	}

@@ -9,8 +9,8 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node/internal/api"
-	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/store"
 	"cloakroom/node/internal/unique"
 )
@@ -187,7 +187,7 @@ func (w *write) setResult(pos int, c *command.Command, result command.Result) {
 	case result.Code == command.VersionMismatch && d.versionPinned:
 		out.Err = unique.ErrContended
 		d.raced = true
-	case result.Code == command.Claimed && w.Action == policy.Update:
+	case result.Code == command.Claimed && w.Action == actions.Update:
 		out.Err = store.ErrChanged
 	case w.person != nil:
 		w.person.setResult(c, result, &out)
@@ -207,7 +207,7 @@ func (w *write) setResult(pos int, c *command.Command, result command.Result) {
 func (w *write) outOfBounds(pos int, result command.Result) error {
 	_, followed := w.targets[pos] // the caller named a secondary pseudonym in its own domain
 	met := result.Code == command.Erased || result.Code == command.IsSecondary || result.Code == command.Exists
-	if !met || followed || w.person != nil || !w.items[pos].HasID || w.Action == policy.Update {
+	if !met || followed || w.person != nil || !w.items[pos].HasID || w.Action == actions.Update {
 		return nil
 	}
 	foreign := !w.caller.Grant.Domains.Has(result.Domain)

@@ -26,6 +26,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/wait"
 	"cloakroom/node/internal/access"
 	"cloakroom/node/internal/api"
@@ -63,10 +64,10 @@ type Writer struct {
 
 // Operation says what kind of write a request is.
 type Operation struct {
-	Action  policy.Action // Deposit replaces a subject, and Update changes some of its fields
-	Batch   bool          // each item has its own result, and a fault names its item
-	Creates bool          // an item without an id may not replace a subject
-	Receipt bool          // the caller gets a receipt for the fields that a patch removes
+	Action  actions.Action // Deposit replaces a subject, and Update changes some of its fields
+	Batch   bool           // each item has its own result, and a fault names its item
+	Creates bool           // an item without an id may not replace a subject
+	Receipt bool           // the caller gets a receipt for the fields that a patch removes
 
 	IfAbsent    bool // an item whose subject exists is refused with [cloakroom.ErrVersion]
 	KeepOmitted bool // a put keeps the fields that its item omits
@@ -161,7 +162,7 @@ func (w *write) shouldRetry(ctx context.Context, err error, retries int) bool {
 	if !w.audited {
 		return retries == 0 && w.Access.SchemaOutdated(ctx, w.rules, err)
 	}
-	patchRaced := w.Action == policy.Update && !w.req.HasIfMatch && errors.Is(err, cloakroom.ErrVersion)
+	patchRaced := w.Action == actions.Update && !w.req.HasIfMatch && errors.Is(err, cloakroom.ErrVersion)
 	return patchRaced || retryable(err)
 }
 
