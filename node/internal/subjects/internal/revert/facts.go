@@ -8,13 +8,14 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/policy"
 	"cloakroom/node/internal/subjects/internal/store"
 )
 
 const (
-	scheduleErase = "schedule-erase"
+	scheduleErase = string(actions.ScheduleErase)
 	cancelErase   = "cancel-erase"
 )
 
