@@ -14,10 +14,10 @@ import (
 )
 
 const referenceHead = "# The operator API\n\n" +
-	"This page lists the calls of the operator port. [operator.yaml](../operator.yaml) specifies their bodies, answers and errors.\n\n" +
+	"This reference lists the calls of the operator port. [operator.yaml](../operator.yaml) specifies their bodies, answers and errors.\n\n" +
 	"Send a principal's token as `Authorization: Bearer …`. Its grant must have one of the actions under \"needs\". A call with an\n" +
 	"empty cell needs no token. Verify the node's certificate by its [fingerprint](../operate/tls.md#reach-another-machines-operator-port).\n\n" +
-	"`go test ./node -run TestOperatorReference -update` generates this page from the endpoints in `internal/sysapi`.\n\n" +
+	"`go test ./node -run TestOperatorReference -update` generates this reference from the endpoints in `internal/sysapi`.\n\n" +
 	"| call | needs | what it does |\n|---|---|---|\n"
 
 // Every call that a node registers appears exactly once in the reference and in operator.yaml.

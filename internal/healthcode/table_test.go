@@ -24,8 +24,8 @@ func TestTheReferenceMatchesTheTable(t *testing.T) {
 	want := []byte("# Health codes\n\n" +
 		"[`cloakroom health`](../operate/monitoring.md#the-health-command) prints a line for each finding, and `--json` adds its code. A *problem* makes\n" +
 		"the command exit with 3. A *warning* needs your attention, but the command still exits with 0. A *note* describes what your set-up\n" +
-		"has chosen. The finding itself has the exact advice for your cluster, so follow it where it says more than this page.\n\n" +
-		"`go test ./internal/healthcode -update` generates this page from `internal/healthcode/table.go`.\n")
+		"has chosen. The finding itself has the exact advice for your cluster, so follow it where it says more than this reference.\n\n" +
+		"`go test ./internal/healthcode -update` generates this reference from `internal/healthcode/table.go`.\n")
 	var last topic
 	seen := map[topic]bool{}
 	for _, r := range table {

@@ -17,7 +17,7 @@ const introduction = "# Metrics\n\n" +
 	"A node that cannot check the token still answers 200, with only the [state of the node](#state-of-the-node).\n" +
 	"The full page also has the standard `process_*` and `go_*` metrics. [Monitoring](../operate/monitoring.md) covers Prometheus,\n" +
 	"alerts, the dashboard and health checks.\n\n" +
-	"`go test ./node/metrics -update` generates this page from `node/metrics/catalogue.go`.\n"
+	"`go test ./node/metrics -update` generates this reference from `node/metrics/catalogue.go`.\n"
 
 func reference() string {
 	kinds := map[prometheus.ValueType]string{gauge: "gauge", counter: "counter", requestSeconds.kind: "histogram"}

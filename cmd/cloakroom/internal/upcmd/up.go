@@ -103,7 +103,7 @@ docs/start/one-node.md shows a backup and a restore.`,
 
 // define gives c the flags of up.
 func (f *upFlags) define(c *cobra.Command) {
-	c.Flags().StringVar(&f.listen, "listen", "", "address of the API; the first run saves it, and the node also uses the next two ports (default "+connect.DefaultAddress+")")
+	c.Flags().StringVar(&f.listen, "listen", "", "address of the API; the first run saves it, and the node also uses the next two ports, on 127.0.0.1 unless you give --advertise (default "+connect.DefaultAddress+")")
 	c.Flags().StringVar(&f.browserListen, "browser-listen", "", "address for browsers with a grant, as browser.listen; applies to this run only (default none)")
 	c.Flags().StringVar(&f.memoryLock, "memory-lock", "", "auto, required or off, as memory.lock; the first run saves it (default auto)")
 	c.Flags().StringVar(&f.schema, "schema", "", "YAML or JSON file with the fields, applied at each start as 'schema sync' does")
