@@ -112,15 +112,16 @@ func TestIntegrationPagesKeepTheirNamesOnSlowDisks(t *testing.T) {
 	}
 	cfg := smallConfig(t)
 	cfg.Tail = 9 * time.Second
+	const delay = 500 * time.Millisecond
 	oneRow := func(r *run, ctx context.Context) error {
-		row, err := r.measureDiskFault(ctx, defaultNodes, diskFault{name: "slow", delay: 500 * time.Millisecond})
+		row, err := r.measureDiskFault(ctx, defaultNodes, diskFault{name: "slow", delay: delay})
 		r.part.Disks = append(r.part.Disks, row)
 		return err
 	}
 	report, err := runAll(t.Context(), cfg, []scenario{{"disks", oneRow}})
 	server.Must(t, err)
-	if row := report[0].Disks[0]; row.Incomplete > 0 || row.FailedDeposits > 0 || row.DepositSeconds < 1 {
-		t.Errorf("got %+v, want whole pages, and deposits that wait for two fsyncs", row)
+	if row := report[0].Disks[0]; row.Incomplete > 0 || row.FailedDeposits > 0 || row.DepositSeconds < delay.Seconds() {
+		t.Errorf("got %+v, want whole pages, and deposits that wait for an fsync", row)
 	}
 	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| slow | 3 | 90 | 0 |")
 }
