@@ -3,7 +3,8 @@ package backupstore
 import (
 	"os"
 	"strings"
-	"syscall"
+
+	"cloakroom/internal/osfile"
 )
 
 // giveToOwner gives a file that root has created in a local subfolder to the owner of the backups' folder. With the
@@ -22,8 +23,7 @@ func (s *AuditLogs) giveToOwner(name string) {
 	if err != nil {
 		return
 	}
-	if owner, ok := info.Sys().(*syscall.Stat_t); ok {
-		path := strings.TrimPrefix(s.folder, s.parent.folder) + name
-		_ = root.Lchown(strings.TrimSuffix(path, "/"), int(owner.Uid), int(owner.Gid))
-	}
+	owner := osfile.InodeOf(info)
+	path := strings.TrimPrefix(s.folder, s.parent.folder) + name
+	_ = root.Lchown(strings.TrimSuffix(path, "/"), owner.UID, owner.GID)
 }
