@@ -22,10 +22,16 @@ type durable struct {
 	disks map[string]*disktest.FS
 	boots map[string]uint64
 	store map[string]*wal.Store
+
+	segmentSize int
 }
 
 func newDurable(t testing.TB, change func(*Config), names ...string) *durable {
-	d := &durable{disks: map[string]*disktest.FS{}, boots: map[string]uint64{}, store: map[string]*wal.Store{}}
+	return newDurableWithSegments(t, 16<<10, change, names...)
+}
+
+func newDurableWithSegments(t testing.TB, segmentSize int, change func(*Config), names ...string) *durable {
+	d := &durable{segmentSize: segmentSize, disks: map[string]*disktest.FS{}, boots: map[string]uint64{}, store: map[string]*wal.Store{}}
 	t.Cleanup(func() { // after the replicas are closed
 		for _, s := range d.store {
 			s.Close()
@@ -47,7 +53,7 @@ func newDurable(t testing.TB, change func(*Config), names ...string) *durable {
 func (d *durable) open(t testing.TB, name string, id Identity) *wal.Store {
 	t.Helper()
 	d.boots[name]++
-	conf := wal.Config{FS: d.disks[name], Dir: "/replica", Boot: d.boots[name], SegmentSize: 16 << 10,
+	conf := wal.Config{FS: d.disks[name], Dir: "/replica", Boot: d.boots[name], SegmentSize: d.segmentSize,
 		Identity: wal.Identity{Group: "test", Generation: 1, ID: id.ID, Addr: id.Addr}}
 	open := wal.Open
 	if d.disks[name] == nil {

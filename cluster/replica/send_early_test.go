@@ -12,20 +12,30 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
+// newIdleGroup returns a group and its leader, which has every follower's answer to its last entry. Only such followers
+// get the next entry early. All entries of a test fit into one segment, because a new segment takes two syncs.
+func newIdleGroup(t *testing.T, names ...string) (*durable, *peer) {
+	t.Helper()
+	d := newDurableWithSegments(t, 256<<10, nil, names...)
+	leader := d.peers[names[0]]
+	d.write(leader, 50)
+	d.same(names...)
+	synctest.Wait()
+	return d, leader
+}
+
 func TestAWriteWaitsForOneSyncInsteadOfTwo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const sync = 20 * time.Millisecond
-		d := newDurable(t, nil, "a", "b", "c")
-		a := d.peers["a"]
-		d.write(a, 50)
-		d.same("a", "b", "c")
+		d, a := newIdleGroup(t, "a", "b", "c")
 		d.delaySyncs(sync, "a", "b", "c")
-		for range 10 {
+		for i := range 10 {
 			began := time.Now()
 			d.write(a, 50)
 			if took := time.Since(began); took < sync || took >= 2*sync {
-				t.Errorf("a write took %v, with syncs of %v", took, sync)
+				t.Errorf("write %d took %v, with syncs of %v", i, took, sync)
 			}
+			synctest.Wait() // for the second follower's answer
 		}
 		d.same("a", "b", "c")
 	})
@@ -33,10 +43,7 @@ func TestAWriteWaitsForOneSyncInsteadOfTwo(t *testing.T) {
 
 func TestNothingCommitsBeforeTheLeaderHasSynced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newDurable(t, nil, "a", "b", "c")
-		a := d.peers["a"]
-		d.write(a, 50)
-		d.same("a", "b", "c")
+		d, a := newIdleGroup(t, "a", "b", "c")
 		before := a.Progress()
 		lift := stall(d.disks["a"])
 		written := make(chan struct{})
@@ -63,10 +70,7 @@ func TestNothingCommitsBeforeTheLeaderHasSynced(t *testing.T) {
 
 func TestAnEntryThatOnlyFollowersHaveStoredReachesItsFormerLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newDurable(t, nil, "a", "b", "c")
-		a := d.peers["a"]
-		d.write(a, 50)
-		d.same("a", "b", "c")
+		d, a := newIdleGroup(t, "a", "b", "c")
 		before := a.Progress()
 		d.disks["a"].Before(func(op disktest.Op) error {
 			if op.Kind == disktest.Write && strings.Contains(op.Path, ".seg") {
@@ -92,10 +96,8 @@ func TestAnEntryThatOnlyFollowersHaveStoredReachesItsFormerLeader(t *testing.T) 
 
 func TestARemovedVoterGetsNoEarlyRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newDurable(t, nil, "a", "b", "c", "d")
-		a, removed := d.peers["a"], d.peers["d"]
-		d.write(a, 50)
-		d.same("a", "b", "c", "d")
+		d, a := newIdleGroup(t, "a", "b", "c", "d")
+		removed := d.peers["d"]
 		index, _, err := a.Members()
 		if err != nil {
 			t.Fatal(err)
