@@ -83,6 +83,9 @@ func (t *transport) noteAnswer(id raft.ServerID, addr raft.ServerAddress,
 		n.followers[id] = f
 	}
 	last := req.Entries[len(req.Entries)-1]
+	if last.Index < f.notice.PrevLogEntry {
+		return // an early request with later entries has overtaken this one
+	}
 	f.at, f.notice = addr, *req
 	f.notice.Entries, f.notice.PrevLogEntry, f.notice.PrevLogTerm = nil, last.Index, last.Term
 	t.notify(id, f)

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"cloakroom"
 	"cloakroom/cluster/disk/disktest"
 )
@@ -113,4 +115,16 @@ func TestARemovedVoterGetsNoEarlyRequests(t *testing.T) {
 			t.Errorf("its log has grown from %d to %d", last, got)
 		}
 	})
+}
+
+// raft can repeat an entry after the next one was sent early, so the answers arrive out of order.
+func TestALateAnswerDoesNotMoveAFollowerBack(t *testing.T) {
+	var trans transport
+	for _, index := range []uint64{8, 7} {
+		req := &raft.AppendEntriesRequest{Term: 2, Entries: []*raft.Log{{Index: index, Term: 2}}}
+		trans.noteAnswer("b", "at-b", req, &raft.AppendEntriesResponse{Success: true})
+	}
+	if got := trans.notices.followers["b"].notice.PrevLogEntry; got != 8 {
+		t.Errorf("the follower is known to have entry %d, want 8", got)
+	}
 }
