@@ -13,6 +13,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/test/server"
 	"cloakroom/node"
 	"cloakroom/node/audit"
 )
@@ -95,7 +96,8 @@ func TestReadersAreFoundOnAllNodesUnderAllPseudonyms(t *testing.T) {
 		if err := os.RemoveAll(filepath.Join(dir, "n1", "audit-removed")); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.CopyFS(filepath.Join(dir, "n2", "audit-removed", "n3"), os.DirFS(filepath.Join(dir, "n3"))); err != nil {
+		files := server.ReadFiles(t, os.DirFS(filepath.Join(dir, "n3")))
+		if err := os.CopyFS(filepath.Join(dir, "n2", "audit-removed", "n3"), files); err != nil {
 			t.Fatal(err)
 		}
 		h.wantReaders(first, "", both...)
@@ -129,12 +131,8 @@ func TestTheLogsAreIndexedInTheBackground(t *testing.T) {
 		// Somebody copies the whole folder, as for a removed node, and edits both logs.
 		rotated := filepath.Join(dir, "audit.log.000000001")
 		text, _ := os.ReadFile(rotated)
-		copied := t.TempDir()
-		err := errors.Join(os.WriteFile(rotated, bytes.ReplaceAll(text, []byte(`"people"`), []byte(`"nobody"`)), 0o600),
-			os.CopyFS(copied, os.DirFS(dir)), os.CopyFS(filepath.Join(dir, "audit-removed", "n2"), os.DirFS(copied)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		server.Must(t, os.WriteFile(rotated, bytes.ReplaceAll(text, []byte(`"people"`), []byte(`"nobody"`)), 0o600))
+		server.Must(t, os.CopyFS(filepath.Join(dir, "audit-removed", "n2"), server.ReadFiles(t, os.DirFS(dir))))
 		h.wantReaders(first, "", "clinic@127.0.0.1", "shop@127.0.0.1")
 		if err := errors.Join(os.Remove(rotated), os.RemoveAll(filepath.Join(dir, "audit-removed"))); err != nil {
 			t.Fatal(err)

@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"fmt"
-	"io/fs"
 	"os"
 	"reflect"
 	"runtime/debug"
@@ -17,6 +16,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/test/server"
 	"cloakroom/node"
 )
 
@@ -224,23 +224,11 @@ func TestARepeatedErasureWithABlockThatNamesNobodySucceedsUntilAnUnblock(t *test
 
 // copyRunning takes a consistent copy of a running node's folder. It reads until two passes agree.
 func (l *testCluster) copyRunning() string {
+	folder := os.DirFS(l.cfg.Folder)
 	var files fstest.MapFS
 	await(l.t, "the folder stands still", func() bool {
-		var looks [2]fstest.MapFS
-		for i := range looks {
-			looks[i] = fstest.MapFS{}
-			if fs.WalkDir(os.DirFS(l.cfg.Folder), ".", func(path string, e fs.DirEntry, err error) error {
-				if err == nil && e.Type().IsRegular() {
-					looks[i][path] = new(fstest.MapFile)
-					looks[i][path].Data, err = fs.ReadFile(os.DirFS(l.cfg.Folder), path)
-				}
-				return err
-			}) != nil {
-				return false
-			}
-		}
-		files = looks[0]
-		return reflect.DeepEqual(looks[0], looks[1])
+		files = server.ReadFiles(l.t, folder)
+		return reflect.DeepEqual(files, server.ReadFiles(l.t, folder))
 	})
 	backup := l.t.TempDir()
 	l.must(os.CopyFS(backup, files))

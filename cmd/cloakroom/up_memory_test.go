@@ -3,14 +3,13 @@ package main
 import (
 	"bytes"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
 	"testing"
 
+	"cloakroom/internal/test/server"
 	"cloakroom/internal/test/upuser"
 )
 
@@ -49,17 +48,12 @@ func (u *upUser) cutPower(p *upuser.Program) {
 func (u *upUser) wantNoRecords(text string, size int) {
 	u.Helper()
 	written := 0
-	must(u.T, filepath.WalkDir(u.Dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
+	for path, file := range server.ReadFiles(u.T, os.DirFS(u.Dir)) {
+		written += len(file.Data) - bytes.Count(file.Data, []byte{0})
+		if bytes.Contains(file.Data, []byte(text)) || strings.HasPrefix(path, "data/shards/") {
+			u.Errorf("%s of %s may have a record", path, u.Dir)
 		}
-		content, err := os.ReadFile(path)
-		written += len(content) - bytes.Count(content, []byte{0})
-		if bytes.Contains(content, []byte(text)) || strings.Contains(path, "/data/shards/") {
-			u.Errorf("%s may have a record", path)
-		}
-		return err
-	}))
+	}
 	if written >= size {
 		u.Errorf("the folder has %d bytes", written)
 	}

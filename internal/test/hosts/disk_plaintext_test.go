@@ -8,9 +8,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -20,6 +18,8 @@ import (
 	"testing"
 	"time"
 	"unicode/utf16"
+
+	"cloakroom/internal/test/server"
 )
 
 // secretEncodings holds the forms in which a secret could appear in a file.
@@ -134,16 +134,9 @@ func TestNoPlaintextOnDisk(t *testing.T) {
 	f.AwaitSettled(3, time.Minute)
 	files := 0
 	for _, name := range f.Names() {
-		err := filepath.WalkDir(f.Node(name).Data(), func(path string, entry fs.DirEntry, err error) error {
-			if err != nil || entry.IsDir() {
-				return err
-			}
+		for path, file := range server.ReadFiles(t, os.DirFS(f.Node(name).Data())) {
 			files++
-			content, err := os.ReadFile(path)
-			if errors.Is(err, fs.ErrNotExist) { // the running node has renamed or removed it
-				return nil
-			}
-			content = bytes.TrimRight(content, "\x00")
+			content := bytes.TrimRight(file.Data, "\x00")
 			audit := strings.HasPrefix(filepath.Base(path), "audit.log") // also the copy of another node's log
 			for _, s := range append(slices.Clone(secrets), field) {
 				if how := s.findIn(content); how != "" && (!audit || s.what != field.what) {
@@ -153,9 +146,7 @@ func TestNoPlaintextOnDisk(t *testing.T) {
 			if filepath.Base(path) == "audit.log" && field.findIn(content) == "" {
 				t.Errorf("the audit log of %s names no field: the test finds nothing", name)
 			}
-			return err
-		})
-		must(t, err)
+		}
 	}
 	t.Logf("%d files, %d secrets in %d forms each", files, len(secrets)+1, len(field.forms))
 }
