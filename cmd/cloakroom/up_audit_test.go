@@ -263,7 +263,7 @@ func TestSudoAFullBackupDiskSavesPeopleInPreferenceToAuditLogs(t *testing.T) {
 	u.Up(timedBackups...).End(syscall.SIGTERM)
 	u.Shell("cd 'my shop/data'; yes '{' | head -c 3000000 >>audit.log")
 	u.Up()
-	u.poll("the log is saved", func() bool { return u.Shell("find backups -size +2M") != "" })
+	u.poll("the log is saved", func() bool { return u.Shell("find backups -ignore_readdir_race -size +2M") != "" })
 	u.Shell("cat /dev/zero >backups/filler || true")
 	u.deposit()
 	u.awaitBackup("backups", 1)

@@ -150,7 +150,7 @@ func TestUpNoticesALostDiskAndOneRestoreCommandLeavesNoFollowUpSteps(t *testing.
 		for _, step := range []string{"The restore needs about", "the cluster is restored"} {
 			killed := u.Start(flags...)
 			u.Await(killed, step)
-			_ = killed.Process.Signal(syscall.SIGSTOP)
+			must(t, killed.Pause())
 			unfinished := u.Shell("grep -c restoring 'my shop/data/node.json' || true") != "0"
 			if killed.End(syscall.SIGKILL); !unfinished {
 				u.Shell("rm -r 'my shop'") // the restore was faster than the signal
